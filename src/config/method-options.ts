@@ -27,8 +27,8 @@
 import { readField } from '../base/errors.ts';
 import type { Field, FieldError, Form, Group, LeafForm, Resolved, ResolvedShape, Shape } from './field.ts';
 import { code, fields } from './kinds.ts';
-import { fromCode, isValidLeaf } from './read-leaf.ts';
-import { createSpellings, read, readValue, type Spelling } from './read.ts';
+import { createLeafCheck, fromCode } from './read-leaf.ts';
+import { createSpellings, read, readValue } from './read.ts';
 
 /** The declared options of a method. */
 export interface DeclaredOptions<S extends Shape> extends Group<S, 'optional'> {
@@ -38,11 +38,16 @@ export interface DeclaredOptions<S extends Shape> extends Group<S, 'optional'> {
    * frozen object.
    */
   read(method: string, options: unknown): ResolvedShape<S>;
+  /**
+   * True if `read` would only copy the options: they are valid, and need no conversion and no default. A method on the
+   * path of every call then saves the copy, if it is done with the object before the caller can change it.
+   */
+  isResolved(options: unknown): options is ResolvedShape<S>;
 }
 
 /** Declares the options of a method. */
 export function methodOptions<S extends Shape>(shape: S): DeclaredOptions<S>;
-export function methodOptions(shape: Shape): Group & { read(method: string, options: unknown): unknown } {
+export function methodOptions(shape: Shape): Group & UntypedReader {
   const group = fields(shape);
   let plan: Plan | undefined;
   return {
@@ -54,7 +59,13 @@ export function methodOptions(shape: Shape): Group & { read(method: string, opti
         findValidOptions(plan, options) ?? read(group, options === undefined ? {} : options, { ownerName: method })
       );
     },
+    isResolved: (options) => isResolved((plan ??= createPlan(shape)), options),
   };
+}
+
+interface UntypedReader {
+  read(method: string, options: unknown): unknown;
+  isResolved(options: unknown): boolean;
 }
 
 /** An `AbortSignal`, also one of another realm or of a library. */
@@ -70,30 +81,46 @@ export function signal(): Field<AbortSignal, AbortSignal, 'optional'> {
 /** Reads a positional argument, such as a duration, for which a number means milliseconds. Throws `invalid-options`. */
 export function readArgument<F extends Field>(name: string, field: F, value: unknown): Resolved<F>;
 export function readArgument(name: string, field: Field, value: unknown): unknown {
-  return findValid(field, value, false) ?? read(field, value, { path: [name] });
+  return (value === null ? undefined : createReader(field, false)(value)) ?? read(field, value, { path: [name] });
+}
+
+/** Reads one value other than `null`. Returns `undefined` if it needs the general reader. */
+type Reader = (given: unknown) => unknown;
+
+/** One accepted name of a field. The names of one field have the same `bit`. */
+interface PreparedName {
+  readonly name: string;
+  readonly bit: number;
+  readonly isRequired: boolean;
+  readonly read: Reader;
 }
 
 /** What is computed once for a declaration, at its first use. */
 interface Plan {
-  /** Every accepted name. The names of one field have the same `bit`. */
-  readonly spellings: ReadonlyMap<string, Spelling & { readonly bit: number }>;
+  readonly names: ReadonlyMap<string, PreparedName>;
+  /** For each declared name, whether reading would leave a value as it is. */
+  readonly checks: ReadonlyMap<string, (given: unknown) => boolean>;
   readonly defaults: Readonly<Record<string, unknown>>;
   readonly hasDefaults: boolean;
   readonly requiredCount: number;
 }
 
 function createPlan(shape: Shape): Plan {
-  const names = Object.keys(shape);
+  const declared = Object.keys(shape);
   const optional = Object.entries(shape).filter(([, { traits }]) => traits.required !== true);
   const defaults = read(fields(Object.fromEntries(optional)), {});
-  const spellings = [...createSpellings(shape)]
-    .filter(([key]) => !key.startsWith(' '))
-    .map(([key, spelling]) => [key, { ...spelling, bit: 1 << names.indexOf(spelling.name) }] as const);
+  const names = new Map<string, PreparedName>();
+  for (const [key, { name, field, needsUnit }] of createSpellings(shape)) {
+    if (key.startsWith(' ')) continue;
+    const isRequired = field.traits.required === true;
+    names.set(key, { name, bit: 1 << declared.indexOf(name), isRequired, read: createReader(field, needsUnit) });
+  }
   return {
-    spellings: new Map(spellings),
+    names,
+    checks: new Map(Object.entries(shape).map(([name, field]) => [name, createResolvedCheck(field)])),
     defaults: Object.freeze(defaults),
     hasDefaults: Object.keys(defaults).length > 0,
-    requiredCount: names.length - optional.length,
+    requiredCount: declared.length - optional.length,
   };
 }
 
@@ -105,29 +132,60 @@ function findValidOptions(plan: Plan, options: unknown): object | undefined {
   let givenBits = 0;
   let requiredCount = 0;
   for (const key in options) {
-    const spelling = plan.spellings.get(key);
-    if (spelling === undefined) return undefined;
+    const prepared = plan.names.get(key);
+    if (prepared === undefined) return undefined;
     const given = options[key];
     if (given === undefined) continue;
-    const value = findValid(spelling.field, given, spelling.needsUnit);
-    if (value === undefined || (givenBits & spelling.bit) !== 0) return undefined;
-    givenBits |= spelling.bit;
-    if (spelling.field.traits.required === true) requiredCount += 1;
-    result[spelling.name] = value;
+    const value = given === null ? undefined : prepared.read(given);
+    if (value === undefined || (givenBits & prepared.bit) !== 0) return undefined;
+    givenBits |= prepared.bit;
+    if (prepared.isRequired) requiredCount += 1;
+    result[prepared.name] = value;
   }
   return requiredCount === plan.requiredCount ? result : undefined;
 }
 
-/** Reads one value. Returns `undefined` if it needs the general reader. */
-function findValid(field: Field, given: unknown, needsUnit: boolean): unknown {
+function isResolved({ checks, hasDefaults, requiredCount }: Plan, options: unknown): boolean {
+  if (hasDefaults || requiredCount > 0 || !isPlain(options)) return false;
+  for (const key in options) {
+    const check = checks.get(key);
+    const given = options[key];
+    if (check === undefined || (given !== undefined && (given === null || !check(given)))) return false;
+  }
+  return true;
+}
+
+function createResolvedCheck(field: Field): (given: unknown) => boolean {
   const { form, traits } = field;
-  if (given === null) return undefined;
-  if (traits.prepare !== undefined) return findValidNested(field, given, needsUnit);
-  if (form.kind === 'map') return findValidMap(form.item, form.max ?? Infinity, given);
-  if (form.kind === 'either') return findValidChoice(form.choices, given, needsUnit);
-  if (!isPlainLeaf(form)) return findValidNested(field, given, needsUnit);
-  const value = fromCode(form, given, needsUnit);
-  return isValidLeaf(form, value) ? value : undefined;
+  if (traits.prepare === undefined && (form.kind === 'text' || form.kind === 'code')) return createLeafCheck(form);
+  if (traits.prepare !== undefined || form.kind !== 'map' || form.max !== undefined) {
+    const readGiven = createReader(field, false);
+    return (given) => readGiven(given) === given;
+  }
+  const checkItem = createResolvedCheck(form.item);
+  return (given) => {
+    if (!isPlainMap(given)) return false;
+    for (const key in given) {
+      if (given[key] === null || given[key] === undefined || !checkItem(given[key])) return false;
+    }
+    return true;
+  };
+}
+
+function createReader(field: Field, needsUnit: boolean): Reader {
+  const { form, traits } = field;
+  if (traits.prepare !== undefined) return (given) => findValidNested(field, given, needsUnit);
+  if (form.kind === 'map') return createMapReader(createReader(form.item, false), form.max ?? Infinity);
+  if (form.kind === 'either') return createChoiceReader(form.choices, needsUnit);
+  if (!isPlainLeaf(form)) return (given) => findValidNested(field, given, needsUnit);
+  const isValid = createLeafCheck(form);
+  if (form.kind !== 'duration' && form.kind !== 'time' && form.kind !== 'size') {
+    return (given) => (isValid(given) ? given : undefined);
+  }
+  return (given) => {
+    const value = fromCode(form, given, needsUnit);
+    return isValid(value) ? value : undefined;
+  };
 }
 
 /** Whether a form has no nested fields, and is not a secret, whose reading has further steps. */
@@ -143,26 +201,34 @@ function isPlainLeaf(form: Exclude<Form, { kind: 'map' | 'either' }>): form is L
   );
 }
 
-function findValidMap(item: Field, max: number, given: unknown): unknown {
-  if (!isPlain(given) || Symbol.iterator in given) return undefined;
-  const result = { ...given };
-  let count = 0;
-  for (const key in result) {
-    const value = findValid(item, result[key], false);
-    if (value === undefined) return undefined;
-    if (value !== result[key]) result[key] = value;
-    count += 1;
-  }
-  return count <= max ? result : undefined;
+function createMapReader(readItem: Reader, max: number): Reader {
+  return (given) => {
+    if (!isPlainMap(given)) return undefined;
+    const result = { ...given };
+    let count = 0;
+    for (const key in result) {
+      const value = result[key] === null ? undefined : readItem(result[key]);
+      if (value === undefined) return undefined;
+      if (value !== result[key]) result[key] = value;
+      count += 1;
+    }
+    return count <= max ? result : undefined;
+  };
 }
 
-function findValidChoice(choices: readonly Field[], given: unknown, needsUnit: boolean): unknown {
-  for (const choice of choices) {
-    const value = findValid(choice, given, needsUnit);
-    // A map may have been declined although it is valid, so a later choice must not take its value.
-    if (value !== undefined || choice.form.kind === 'map') return value;
-  }
-  return undefined;
+function createChoiceReader(choices: readonly Field[], needsUnit: boolean): Reader {
+  // A map may be declined although it is valid, so a later choice must not take its value.
+  const mapIndex = choices.findIndex(({ form }) => form.kind === 'map');
+  const readers = choices
+    .slice(0, mapIndex === -1 ? undefined : mapIndex + 1)
+    .map((one) => createReader(one, needsUnit));
+  return (given) => {
+    for (const readChoice of readers) {
+      const value = readChoice(given);
+      if (value !== undefined) return value;
+    }
+    return undefined;
+  };
 }
 
 function findValidNested(field: Field, given: unknown, needsUnit: boolean): unknown {
@@ -171,6 +237,11 @@ function findValidNested(field: Field, given: unknown, needsUnit: boolean): unkn
   return errors.length === 0 ? value : undefined;
 }
 
+/** It asks for the constructor, because `Object.getPrototypeOf` takes as long as all checks of an option. */
 function isPlain(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
+  return typeof value === 'object' && value !== null && value.constructor === Object;
+}
+
+function isPlainMap(value: unknown): value is Readonly<Record<string, unknown>> {
+  return isPlain(value) && !(Symbol.iterator in value);
 }

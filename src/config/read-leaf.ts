@@ -8,7 +8,7 @@
  */
 import { findAddress } from '../base/address.ts';
 import { errorText, withoutCode } from '../base/errors.ts';
-import type { Field, LeafForm, ReadContext, ReadOptions } from './field.ts';
+import type { Field, LeafForm, Range, ReadContext, ReadOptions } from './field.ts';
 import { expectedOf, isRecord, pathToText, recordError, recordExpectedError } from './field-errors.ts';
 import {
   checkVariablePrefix,
@@ -32,7 +32,7 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
   const value = isSecret ? readSecret(field, form, context) : fromText(form, parseRadix(form, context));
   // A late secret is returned as its parts, and `undefined` means that an error was recorded.
   if (isSecret && typeof value !== 'string') return value;
-  if (isValidLeaf(form, value)) {
+  if (createLeafCheck(form)(value)) {
     if (!isSecret) warnOfPlaceholder(value, context);
     return form.kind === 'path' ? resolvePath(String(value), options) : value;
   }
@@ -40,33 +40,42 @@ export function readLeaf(field: Field, form: LeafForm, context: ReadContext): un
   return recordError(context, `give ${expectedOf(field)}, not ${String(value).length} characters`);
 }
 
-/** Whether a value, after its conversion, meets the constraints of its field. */
-export function isValidLeaf(form: LeafForm, value: unknown): boolean {
-  if (form.kind === 'code') return form.isValid(value);
-  if (form.kind === 'choice') return form.words.some((word) => word === value);
-  if (typeof value === 'number') return isValidNumber(form, value);
-  if (typeof value === 'string') return isValidString(form, value);
-  return form.kind === 'data' || (form.kind === 'boolean' && typeof value === 'boolean');
+/** Returns the function that tells whether a value, after its conversion, meets the constraints of its field. */
+export function createLeafCheck(form: LeafForm): (value: unknown) => boolean {
+  if (form.kind === 'code') return form.isValid;
+  if (form.kind === 'choice') return createChoiceCheck(form.words);
+  if (form.kind === 'text') return createTextCheck(form, form.pattern);
+  if (form.kind === 'secret') return createTextCheck({ min: form.min, max: Infinity });
+  if (form.kind === 'duration') return createNumberCheck(form, form.hasFractions);
+  if (form.kind === 'count' || form.kind === 'size' || form.kind === 'number') {
+    return createNumberCheck(form, form.kind === 'number');
+  }
+  return fixedChecks[form.kind];
 }
 
-function isValidNumber(form: LeafForm, value: number): boolean {
-  const { kind } = form;
-  if (kind !== 'count' && kind !== 'duration' && kind !== 'size' && kind !== 'number') {
-    return kind === 'time' || kind === 'data';
-  }
-  const hasFractions = kind === 'number' || (kind === 'duration' && form.hasFractions);
+const isFilledString = (value: unknown): boolean => typeof value === 'string' && value !== '';
+const fixedChecks = {
+  name: isFilledString,
+  path: isFilledString,
+  address: (value: unknown): boolean => typeof value === 'string' && findAddress(value) !== undefined,
+  boolean: (value: unknown): boolean => typeof value === 'boolean',
+  time: (value: unknown): boolean => typeof value === 'number',
+  data: (): boolean => true,
+};
+
+function createChoiceCheck(words: readonly unknown[]): (value: unknown) => boolean {
+  return (value) => words.includes(value);
+}
+
+function createTextCheck({ min, max }: Range, pattern?: RegExp): (value: unknown) => boolean {
+  return (value) =>
+    typeof value === 'string' && value.length >= min && value.length <= max && pattern?.test(value) !== false;
+}
+
+function createNumberCheck({ min, max }: Range, hasFractions: boolean): (value: unknown) => boolean {
   // Unlike `Number.isInteger`, the comparison accepts `Infinity`, which a field with that maximum takes for "no limit".
-  return value >= form.min && value <= form.max && (hasFractions || Math.floor(value) === value);
-}
-
-function isValidString(form: LeafForm, value: string): boolean {
-  const { kind } = form;
-  if (kind === 'text') {
-    return value.length >= form.min && value.length <= form.max && form.pattern?.test(value) !== false;
-  }
-  if (kind === 'secret') return value.length >= form.min;
-  if (kind === 'address') return findAddress(value) !== undefined;
-  return kind === 'data' || ((kind === 'name' || kind === 'path') && value !== '');
+  return (value) =>
+    typeof value === 'number' && value >= min && value <= max && (hasFractions || Math.floor(value) === value);
 }
 
 const numberKinds: ReadonlySet<string> = new Set(['count', 'number', 'duration', 'size']);

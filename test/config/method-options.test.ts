@@ -105,6 +105,22 @@ describe('the options of a method', () => {
     assert.throws(() => kept.read('work', { keep: Temporal.Duration.from('P1M') }), /option keep: give a time/);
   });
 
+  it('count as resolved only if reading would give an equal copy', () => {
+    const { timeoutMs: _withDefault, ...shape } = declared.shape;
+    const plain = methodOptions({ ...shape, waitMs: duration(), tags: map(text()) });
+    const values = [null, 0, 1.5, 7, '', '2s', 'random', true, outcomeOf, ['a'], { a: 'a' }, { a: 1 }, { a: null }];
+    const resolved = [...Object.keys(plain.shape), 'wait', 'concurrencyMax', 'x']
+      .flatMap((name) => [...values, new Map(), new Date(5), AbortSignal.abort()].map((value) => ({ [name]: value })))
+      .filter((options) => plain.isResolved(options));
+    assert.deepEqual(
+      [...new Set(resolved.flatMap((options) => Object.keys(options)))],
+      ['concurrency', 'at', 'signal', 'select', 'bodyBytesMax', 'waitMs', 'tags'],
+    );
+    for (const options of resolved) assert.deepEqual(read(plain, options), options);
+    assert.equal(declared.isResolved({}), false);
+    assert.equal(methodOptions({ name: text({ required: true }) }).isResolved({}), false);
+  });
+
   it('are read as the general reader reads them', () => {
     const names = [
       ...Object.keys(declared.shape),

@@ -22,8 +22,8 @@ export function readEventOptions<Options extends PublishOptions>(
 }
 
 /**
- * A shortcut for `readEventOptions` on the path of every event, which it would make twice as slow. It applies to valid
- * options that need no conversion, so that the caller's object can be passed on. Returns false for all others.
+ * A shortcut for `readEventOptions` on the path of every event, which even `isResolved` would slow by half. It applies
+ * to valid options that need no conversion, so that the caller's object can be passed on. Returns false for all others.
  */
 export function checkPlainOptions(given: PublishOptions): boolean {
   if (!isRecord(given) || given.constructor !== Object) return false;

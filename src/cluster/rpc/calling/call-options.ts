@@ -1,6 +1,6 @@
 /** Reads the arguments and options of calls. */
 import { ClusterError } from '../../../base/errors.ts';
-import { findStringMapError, optionError } from '../../../base/option-checks.ts';
+import { optionError } from '../../../base/option-checks.ts';
 import { isSystemService } from '../../access/system-names.ts';
 import { callOptions, streamOptions } from '../call-fields.ts';
 import { idempotencyHeader, keyRefusal } from '../idempotency-key.ts';
@@ -18,10 +18,11 @@ export function readCallOptions(
   options: CallOptions,
 ): ResolvedCallOptions | ClusterError {
   if (options === noCallOptions) return noCallOptions;
-  if (needsNoReading(options)) return options;
+  const declared = kind === 'call' || kind === 'one-way' ? callOptions : streamOptions;
+  if (declared.isResolved(options) && !('idempotencyKey' in options)) return options;
   let resolved: ResolvedCallOptions;
   try {
-    resolved = (kind === 'call' || kind === 'one-way' ? callOptions : streamOptions).read('a call', options);
+    resolved = declared.read('a call', options);
   } catch (error) {
     return ClusterError.from(error, 'invalid-options');
   }
@@ -34,37 +35,6 @@ export function readCallOptions(
   if (options[passedOn] === undefined && options[retriedByCaller] === undefined) return resolved;
   // `read` copies no symbols, and its result is ours.
   return Object.assign(resolved, { [passedOn]: options[passedOn], [retriedByCaller]: options[retriedByCaller] });
-}
-
-/**
- * True if the options have only the most frequent fields, already in the form that reading would give them. Reading
- * copies them, which takes a quarter of the time of a local call.
- */
-export function needsNoReading(options: unknown): options is ResolvedCallOptions {
-  if (!isLiteral(options)) return false;
-  for (const name in options) if (!isResolved(name, options)) return false;
-  return true;
-}
-
-function isLiteral(value: unknown): value is object {
-  return typeof value === 'object' && value !== null && Object.getPrototypeOf(value) === Object.prototype;
-}
-
-function isResolved(name: string, options: Partial<Record<keyof CallOptions, unknown>>): boolean {
-  switch (name) {
-    case 'timeoutMs':
-      return typeof options.timeoutMs === 'number' && options.timeoutMs >= 0;
-    case 'signal':
-      return options.signal instanceof AbortSignal;
-    case 'node':
-      return typeof options.node === 'string';
-    case 'key':
-      return typeof options.key === 'string';
-    case 'headers':
-      return isLiteral(options.headers) && findStringMapError('headers', options.headers) === undefined;
-    default:
-      return false;
-  }
 }
 
 /**

@@ -17,7 +17,6 @@ import type { ServiceContract } from '../contract.ts';
 import { findIncompatibility, noHash } from '../mismatch.ts';
 import { isPlainDataSchema, toPlainInput } from '../plain-data.ts';
 import type { CallAllResult, CallOptions } from '../service-types.ts';
-import { needsNoReading } from './call-options.ts';
 import { captureCaller } from './calling-context.ts';
 import { callOnce, createStream } from './client-builder.ts';
 import type { RpcClients } from './rpc-clients.ts';
@@ -113,7 +112,7 @@ type InvokeSettings = Resolved<typeof invokeOptions> & Pick<CallOptions, typeof 
 function readInvocation(apiName: string, { service, method, options }: Invocation): InvokeSettings {
   if (typeof service !== 'string') throw optionError('service', 'give the name of a service', service);
   if (typeof method !== 'string') throw optionError('method', 'give the name of a method', method);
-  if (needsNoReading(options) && !('key' in options)) return options;
+  if (invokeOptions.isResolved(options)) return options;
   return { ...invokeOptions.read(apiName, options), [retriedByCaller]: options[retriedByCaller] };
 }
 

@@ -1,7 +1,5 @@
 import assert from 'node:assert/strict';
 import { of } from 'rxjs';
-import { callOptions, streamOptions } from '../../../../src/cluster/rpc/call-fields.ts';
-import { needsNoReading } from '../../../../src/cluster/rpc/calling/call-options.ts';
 import { call, channel, defineService, oneWay, stream } from '../../../../src/cluster/rpc/contract.ts';
 import { resolveRpcOptions } from '../../../../src/cluster/rpc/rpc-options.ts';
 import type { NodeRpc } from '../../../../src/cluster/rpc/node-rpc.ts';
@@ -86,31 +84,6 @@ describe('the options of calls', () => {
       assert.deepEqual(caller.inFlight, { made: 0, served: 0 });
     });
   }
-
-  it('skip their reading only if that would change nothing', () => {
-    const values = [
-      0,
-      1.5,
-      -1,
-      Infinity,
-      Number.NaN,
-      '',
-      '2s',
-      null,
-      {},
-      { a: '' },
-      { a: 1 },
-      [],
-      new Map(),
-      AbortSignal.abort(),
-    ];
-    const names = [...Object.keys(callOptions.shape), 'timeout'];
-    const skipped = names.flatMap((name) => values.map((value) => ({ [name]: value }))).filter(needsNoReading);
-    assert.equal(skipped.length, 10);
-    for (const options of skipped) {
-      for (const declared of [callOptions, streamOptions]) assert.deepEqual(declared.read('a call', options), options);
-    }
-  });
 
   it('show an interceptor the timeout in milliseconds, and let it set its own', async () => {
     const seen: unknown[] = [];
