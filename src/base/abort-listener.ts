@@ -29,6 +29,14 @@ export function unlessAborted<T>(promise: Promise<T>, signal: AbortSource): Prom
   });
 }
 
+/** Begins an operation unless the signal is aborted, and stops waiting for it when it is. */
+export function runUnlessAborted<T>(signal: AbortSource | undefined, run: () => Promise<T>): Promise<T> {
+  if (signal === undefined) return run();
+  if (!signal.aborted) return unlessAborted(run(), signal);
+  const context = { cause: signal.reason, ran: false };
+  return Promise.reject(new ClusterError('cancelled', 'the signal was aborted, so nothing was done', context));
+}
+
 /** Opens something unless the signal is aborted first. What opens after the abort is closed again. */
 export async function openUnlessAborted<T>(
   signal: AbortSource | undefined,

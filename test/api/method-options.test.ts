@@ -152,6 +152,28 @@ describe('the public methods', () => {
       if (kind === 'waits' || kind === 'refused') yield `with an aborted signal: ${kind} ${text}`;
     }));
 
+  it('change no shared data and start no run if their signal is already aborted', async () => {
+    const { shared, jobs } = cluster.node('a');
+    const [map, queue, counter] = [shared.map('aborted'), shared.queue('aborted'), shared.counter('aborted')];
+    const aborted = { signal: AbortSignal.abort() };
+    await cluster.settle(map.set('kept', 1));
+    for (const change of [
+      () => map.set('new', 1, aborted),
+      () => map.delete('kept', aborted),
+      () => map.clear(aborted),
+      () => queue.push(1, aborted),
+      () => counter.add(1, aborted),
+      () => jobs.start('aborted', { id: 'a', ...aborted }),
+      () => jobs.add('aborted', aborted),
+      () => jobs.startMany('aborted', [{ id: 'b' }], aborted),
+      () => jobs.cancelAll('walk', { state: 'delayed', ...aborted }),
+    ]) {
+      await cluster.settle(assert.rejects(change, { code: 'cancelled', ran: false }));
+    }
+    const state = await cluster.settle(Promise.all([map.entries(), queue.size(), counter.get(), jobs.list('aborted')]));
+    assert.deepEqual(state, [new Map([['kept', 1]]), 0, 0, { runs: [] }]);
+  });
+
   it('have one name for one thing', () =>
     checkEach(function* ({ options }) {
       const names = options.map(({ name }) => name);

@@ -8,7 +8,16 @@ import type { ErrorRecord } from '../../base/error-record.ts';
 import type { RegistryCondition } from '../../state/registry/api/registry-backend.ts';
 import type { JobContract } from './define-job.ts';
 import type { JobListState } from './job-states.ts';
-import type { JobListOptions, JobOptions, JobStart, JobTime, JobWaitOptions, NewJobRun } from './options.ts';
+import type {
+  JobBulkOptions,
+  JobListOptions,
+  JobOptions,
+  JobStart,
+  JobStoreOptions,
+  JobTime,
+  JobWaitOptions,
+  NewJobRun,
+} from './options.ts';
 
 export type { JobListState } from './job-states.ts';
 export type { JobContract } from './define-job.ts';
@@ -180,17 +189,17 @@ export interface Jobs {
    */
   start<Input>(
     job: string | JobContract<Input, unknown, unknown>,
-    run: NoInfer<TypedJobStart<Input>>,
+    run: NoInfer<TypedJobStart<Input>> & JobStoreOptions,
   ): Promise<boolean>;
   /** Stores a run of a job that is given by its name alone. */
-  start(name: string, run: JobStart): Promise<boolean>;
+  start(name: string, run: JobStart & JobStoreOptions): Promise<boolean>;
   /** Like `start` with a random id, with which it resolves. A repeated call stores another run. */
   add<Input>(
     job: string | JobContract<Input, unknown, unknown>,
-    run: NoInfer<Omit<NewJobRun, 'input'> & Pick<TypedJobStart<Input>, 'input'>>,
+    run: NoInfer<Omit<NewJobRun, 'input'> & Pick<TypedJobStart<Input>, 'input'>> & JobStoreOptions,
   ): Promise<string>;
   /** Stores a run of a job that is given by its name alone. */
-  add(name: string, run?: NewJobRun): Promise<string>;
+  add(name: string, run?: NewJobRun & JobStoreOptions): Promise<string>;
   /**
    * Like `start` for each run, in this order, but with few writes. If one run is invalid, none is stored. After any
    * other error some may be stored, and it is safe to repeat the call.
@@ -198,9 +207,10 @@ export interface Jobs {
   startMany<Input>(
     job: string | JobContract<Input, unknown, unknown>,
     runs: readonly NoInfer<TypedJobStart<Input>>[],
+    options?: JobStoreOptions,
   ): Promise<boolean[]>;
   /** Stores several runs of a job that is given by its name alone. */
-  startMany(name: string, runs: readonly JobStart[]): Promise<boolean[]>;
+  startMany(name: string, runs: readonly JobStart[], options?: JobStoreOptions): Promise<boolean[]>;
   /**
    * The status of a run, or `undefined` for an unknown id. Without an id, it is the status of the newest scheduled run.
    */
@@ -243,12 +253,21 @@ export interface Jobs {
    * Like `retry` for all runs in a state. Resolves with their number. After an error, some may be retried. Like
    * `cancelAll` and `removeAll`, it rejects with `not-found` if the job has no worker, no run and no stream.
    */
-  retryAll(job: string | JobContract, filter: { readonly state: 'failed' | 'cancelled' }): Promise<number>;
+  retryAll(
+    job: string | JobContract,
+    filter: JobBulkOptions & { readonly state: 'failed' | 'cancelled' },
+  ): Promise<number>;
   /** Like `cancel` for all runs in a state. Resolves with their number. After an error, some may be cancelled. */
-  cancelAll(job: string | JobContract, filter: { readonly state: 'delayed' | 'waiting' | 'running' }): Promise<number>;
+  cancelAll(
+    job: string | JobContract,
+    filter: JobBulkOptions & { readonly state: 'delayed' | 'waiting' | 'running' },
+  ): Promise<number>;
   /**
    * Deletes all runs in a state, so that their ids can start again. Resolves with their number. After an error, some
    * may be deleted.
    */
-  removeAll(job: string | JobContract, filter: { readonly state: Exclude<JobListState, 'running'> }): Promise<number>;
+  removeAll(
+    job: string | JobContract,
+    filter: JobBulkOptions & { readonly state: Exclude<JobListState, 'running'> },
+  ): Promise<number>;
 }

@@ -1,4 +1,4 @@
-import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
+import { onAbort, runUnlessAborted, unlessAborted } from '../../base/abort-listener.ts';
 import { after } from '../../base/clock.ts';
 import { BoundedMap } from '../../base/collections/bounded-map.ts';
 import { ClusterError, errorText, readField, withoutCode } from '../../base/errors.ts';
@@ -41,7 +41,17 @@ import type { QueueLeaders } from './stream/queue-leaders.ts';
 import { resolveJobSettings } from './job-settings.ts';
 import { JobWorker } from './job-worker.ts';
 import { findHeldLease, LeasedRun } from './leased-run.ts';
-import { addFields, bulkFilters, jobFields, listFields, timeFields, waitFields } from './options.ts';
+import {
+  addOptions,
+  bulkFilters,
+  jobFields,
+  type JobStoreOptions,
+  listFields,
+  startOptions,
+  storeOptions,
+  timeFields,
+  waitFields,
+} from './options.ts';
 import { RunIsolation } from './machine/probation.ts';
 import { cancelRun, changePage, retryRun } from './run-actions.ts';
 import { checkRunId, findDueAtMs, readRunStart, type RunStart } from './run-start.ts';
@@ -136,18 +146,24 @@ export class NodeJobs implements Jobs {
     return new LeasedRun(context, found, await this.#deps.registry.session());
   }
 
-  async start(job: Job, run: JobStart): Promise<boolean> {
-    const [isNew] = await this.startMany(job, [run]);
+  async start(job: Job, given: JobStart & JobStoreOptions): Promise<boolean> {
+    const { signal, ...run } = startOptions.read('jobs.start', given);
+    const [isNew] = await this.startMany(job, [run], { signal });
     return isNew === true;
   }
 
-  async add(job: Job, run: NewJobRun = {}): Promise<string> {
+  async add(job: Job, run?: NewJobRun & JobStoreOptions): Promise<string> {
     const id = this.#deps.createRunId();
-    await this.start(job, { ...addFields.read('add', run), id });
+    await this.start(job, { ...addOptions.read('jobs.add', run), id });
     return id;
   }
 
-  async startMany(job: Job, runs: readonly JobStart[]): Promise<boolean[]> {
+  async startMany(job: Job, runs: readonly JobStart[], options?: JobStoreOptions): Promise<boolean[]> {
+    const { signal } = storeOptions.read('jobs.startMany', options);
+    return runUnlessAborted(signal, () => this.#store(job, runs));
+  }
+
+  async #store(job: Job, runs: readonly JobStart[]): Promise<boolean[]> {
     const contract = toContract(job);
     const uncheckedRuns: unknown = runs;
     if (!Array.isArray(uncheckedRuns)) throw optionError('runs', 'give an array', uncheckedRuns);
@@ -307,8 +323,10 @@ export class NodeJobs implements Jobs {
   }
 
   async #changeAll(job: Job, action: BulkAction, filter: StateFilter): Promise<number> {
+    const { signal } = bulkFilters[action].read(`${action}All`, filter);
+    const pages = eachPage((cursor) => runUnlessAborted(signal, () => this.changePage(job, action, filter, cursor)));
     let total = 0;
-    for await (const { count } of eachPage((cursor) => this.changePage(job, action, filter, cursor))) total += count;
+    for await (const { count } of pages) total += count;
     return total;
   }
 

@@ -64,7 +64,7 @@ export const timeFields = methodOptions({
 export interface JobTime extends Given<typeof timeFields> {}
 
 /** The run to pass to `add`. */
-export const addFields = methodOptions({
+const addFields = methodOptions({
   /** Any value that a call can send, up to 16 KiB as JSON, or 256 KiB if the job's runs can be in a stream. */
   input: data(),
   ...timeFields.shape,
@@ -90,11 +90,31 @@ export const startFields = methodOptions({
 /** The run to pass to `start`. */
 export interface JobStart extends Given<typeof startFields> {}
 
+/** The options of `startMany`, which `start` and `add` take beside the fields of their run. */
+export const storeOptions = methodOptions({
+  /** Ends the wait with `cancelled`. Unless it was aborted before the call, runs may still be stored. */
+  signal: signal(),
+});
+
+/** Options of `start`, `add` and `startMany`. */
+export type JobStoreOptions = Given<typeof storeOptions>;
+
+export const startOptions = methodOptions({ ...startFields.shape, ...storeOptions.shape });
+export const addOptions = methodOptions({ ...addFields.shape, ...storeOptions.shape });
+
+const bulkOptions = fields({
+  /** Ends the action with `cancelled`. Some runs may be changed by then. */
+  signal: signal(),
+});
+
+/** Options of `retryAll`, `cancelAll` and `removeAll`, beside the state. */
+export type JobBulkOptions = Given<typeof bulkOptions>;
+
 /** The filter of each action on all runs in a state. */
 export const bulkFilters = {
-  retry: methodOptions({ state: choice(bulkStates.retry, { required: true }) }),
-  cancel: methodOptions({ state: choice(bulkStates.cancel, { required: true }) }),
-  remove: methodOptions({ state: choice(bulkStates.remove, { required: true }) }),
+  retry: methodOptions({ state: choice(bulkStates.retry, { required: true }), ...bulkOptions.shape }),
+  cancel: methodOptions({ state: choice(bulkStates.cancel, { required: true }), ...bulkOptions.shape }),
+  remove: methodOptions({ state: choice(bulkStates.remove, { required: true }), ...bulkOptions.shape }),
 };
 
 /** The options of `list`. */

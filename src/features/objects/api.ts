@@ -151,7 +151,7 @@ export interface ObjectNode extends HostNode {
 export interface ObjectAppendOptions extends Pick<AppendOptions, 'topic' | 'key' | 'id' | 'headers'> {}
 
 /** The run to pass to `object.startJob`. Without an `id`, it gets a random one. */
-export type ObjectJobStart<Input = unknown> = Partial<Omit<JobStart, 'input' | 'reuseId' | 'signal'>> &
+export type ObjectJobStart<Input = unknown> = Partial<Omit<JobStart, 'input' | 'reuseId'>> &
   (undefined extends Input ? { readonly input?: Input } : { readonly input: Input });
 
 /** An object as a read sees it. It is valid until the method ends. */

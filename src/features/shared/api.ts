@@ -1,6 +1,6 @@
 import type { Observable } from 'rxjs';
 import type { Given } from '../../config/field.ts';
-import type { takeOptions, writeOptions } from './method-options.ts';
+import type { callOptions, takeOptions, writeOptions } from './method-options.ts';
 
 /**
  * Data that all nodes read and change. Each map, counter, set or queue is held by one node, its
@@ -24,10 +24,13 @@ export interface SharedData {
 /** The methods that maps, counters, sets and queues have in common. */
 export interface SharedCollection {
   /** Deletes everything, in steps of 2,000 entries. */
-  clear(): Promise<void>;
+  clear(options?: SharedCallOptions): Promise<void>;
   /** True if entries may be missing, because all replicas were gone. Never true while shared data is strict. */
   isPartial(): Promise<boolean>;
 }
+
+/** Options of a call to a collection. */
+type SharedCallOptions = Given<typeof callOptions>;
 
 /** Options of a write. */
 export interface SharedWriteOptions extends Given<typeof writeOptions> {}
@@ -47,16 +50,16 @@ export interface SharedItemChange<Value> {
 
 /** Values by key. In a merge, the newest value of each key wins. */
 export interface SharedMap<Value = unknown> extends SharedCollection {
-  get(key: string): Promise<Value | undefined>;
+  get(key: string, options?: SharedCallOptions): Promise<Value | undefined>;
   set(key: string, value: Value, options?: SharedWriteOptions): Promise<void>;
   /** Resolves with `false` if the key has a value already. */
   setIfAbsent(key: string, value: Value, options?: SharedWriteOptions): Promise<boolean>;
   /** Resolves with `false` if the key had no value. */
-  delete(key: string): Promise<boolean>;
-  size(): Promise<number>;
-  entries(): Promise<Map<string, Value>>;
+  delete(key: string, options?: SharedCallOptions): Promise<boolean>;
+  size(options?: SharedCallOptions): Promise<number>;
+  entries(options?: SharedCallOptions): Promise<Map<string, Value>>;
   /** Loads a local copy that follows the map, for reads without a remote call. */
-  local(): Promise<LocalMap<Value>>;
+  local(options?: SharedCallOptions): Promise<LocalMap<Value>>;
   /** Emits a `set` for each existing entry, and then each change. */
   readonly changes$: Observable<SharedMapChange<Value>>;
 }
@@ -74,8 +77,8 @@ export interface LocalMap<Value = unknown> extends Disposable {
 /** An integer that starts at 0. In a merge, the changes of both sides count. */
 export interface SharedCounter extends SharedCollection {
   /** Adds an integer, 1 by default. Resolves with the new value. */
-  add(amount?: number): Promise<number>;
-  get(): Promise<number>;
+  add(amount?: number, options?: SharedCallOptions): Promise<number>;
+  get(options?: SharedCallOptions): Promise<number>;
   /** Emits the current value, and then each new one. Values in quick succession may be skipped. */
   readonly value$: Observable<number>;
 }
@@ -84,10 +87,10 @@ export interface SharedCounter extends SharedCollection {
 export interface SharedSet extends SharedCollection {
   /** Resolves with `false` if it was already a member. Its time to live is replaced in that case too. */
   add(member: string, options?: SharedWriteOptions): Promise<boolean>;
-  has(member: string): Promise<boolean>;
-  delete(member: string): Promise<boolean>;
-  size(): Promise<number>;
-  values(): Promise<string[]>;
+  has(member: string, options?: SharedCallOptions): Promise<boolean>;
+  delete(member: string, options?: SharedCallOptions): Promise<boolean>;
+  size(options?: SharedCallOptions): Promise<number>;
+  values(options?: SharedCallOptions): Promise<string[]>;
   /** Emits an `add` for each existing member, and then each change. */
   readonly changes$: Observable<SharedItemChange<string>>;
 }
@@ -97,10 +100,10 @@ export interface SharedTakeOptions extends Given<typeof takeOptions> {}
 
 /** A first-in, first-out queue. After a merge, it has the items of both sides. */
 export interface SharedQueue<Value = unknown> extends SharedCollection {
-  push(value: Value): Promise<void>;
+  push(value: Value, options?: SharedCallOptions): Promise<void>;
   /** Removes the oldest item and resolves with it, or with `undefined` if there is none. */
   take(options?: SharedTakeOptions): Promise<Value | undefined>;
-  size(): Promise<number>;
+  size(options?: SharedCallOptions): Promise<number>;
   /** Emits an `add` for each existing item, and then each change. */
   readonly changes$: Observable<SharedItemChange<Value>>;
 }

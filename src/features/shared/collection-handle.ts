@@ -1,13 +1,21 @@
 import type { Observable as Stream } from 'rxjs';
 import { Observable } from 'rxjs/internal/Observable';
 import { inSubscriberContext } from '../../cluster/rpc/emit-in.ts';
+import { runUnlessAborted } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { checkName } from '../../base/stored-values.ts';
 import { topicSegment } from '../../base/topic.ts';
+import type { Resolved } from '../../config/field.ts';
+import { callOptions, type writeOptions } from './method-options.ts';
 import type { Replica, ReplicaChange } from './replica.ts';
 import type { SharedClient } from './shared-client.ts';
 import { type EntryChange, isExpired, keyBytesMax, type SharedRequest } from './shared-wire.ts';
 import { valueToText } from './shared-values.ts';
+
+/** Reads the options of a method that takes only a signal. */
+export function readSignal(method: string, options: unknown): AbortSignal | undefined {
+  return callOptions.read(method, options).signal;
+}
 
 /**
  * The part that the public objects for a shared map, counter, set and queue have in common. It validates a program's
@@ -18,11 +26,15 @@ export class CollectionHandle {
   readonly id: string;
   readonly client: () => Promise<SharedClient>;
 
-  readonly size = async (): Promise<number> => Number(await this.call({ operation: 'size' }));
+  readonly size = async (options?: unknown): Promise<number> =>
+    Number(await this.call({ operation: 'size' }, readSignal('size', options)));
   readonly isPartial = async (): Promise<boolean> => (await this.call({ operation: 'is-partial' })) === 'true';
-  readonly clear = async (): Promise<void> => (await this.client()).clear(this.id);
-  readonly delete = async (key: string): Promise<boolean> =>
-    (await this.callKey({ operation: 'delete', key })) === 'true';
+  readonly clear = async (options?: unknown): Promise<void> => {
+    const signal = readSignal('clear', options);
+    return runUnlessAborted(signal, async () => (await this.client()).clear(this.id, signal));
+  };
+  readonly delete = async (key: string, options?: unknown): Promise<boolean> =>
+    (await this.callKey({ operation: 'delete', key }, readSignal('delete', options))) === 'true';
 
   constructor(kind: string, name: string, client: () => Promise<SharedClient>) {
     checkName(`the name of a shared ${kind}`, name, 256);
@@ -30,21 +42,30 @@ export class CollectionHandle {
     this.client = client;
   }
 
-  async call(request: SharedRequest): Promise<string> {
-    return (await this.client()).call(this.id, request);
+  call(request: SharedRequest, signal?: AbortSignal): Promise<string> {
+    return runUnlessAborted(signal, async () => (await this.client()).call(this.id, request));
   }
 
-  callKey(request: SharedRequest): Promise<string> {
+  callKey(request: SharedRequest, signal: AbortSignal | undefined): Promise<string> {
     checkName('a key or member', request.key, keyBytesMax);
-    return this.call(request);
+    return this.call(request, signal);
   }
 
   /** Sets a key, which stays if `ttlMs` is 0. Resolves with `true` if the key had no value. */
-  async write(operation: 'set' | 'set-if-absent', key: string, value: unknown, ttlMs = 0): Promise<boolean> {
-    return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs })) === 'true';
+  async write(
+    operation: 'set' | 'set-if-absent',
+    key: string,
+    value: unknown,
+    { ttlMs = 0, signal }: Resolved<typeof writeOptions>,
+  ): Promise<boolean> {
+    return (await this.callKey({ operation, key, value: valueToText(value), durationMs: ttlMs }, signal)) === 'true';
   }
 
-  async entries(): Promise<readonly EntryChange[]> {
+  entries(signal: AbortSignal | undefined): Promise<readonly EntryChange[]> {
+    return runUnlessAborted(signal, () => this.#loadEntries());
+  }
+
+  async #loadEntries(): Promise<readonly EntryChange[]> {
     const client = await this.client();
     const { entries } = await client.load(this.id);
     const nowMs = client.clock.wallMs();

@@ -1,8 +1,9 @@
+import { openUnlessAborted, runUnlessAborted } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { checkInteger } from '../../base/option-checks.ts';
 import { takeOptions, writeOptions } from './method-options.ts';
 import type { LocalMap, SharedCounter, SharedData, SharedMap, SharedQueue, SharedSet } from './api.ts';
-import { CollectionHandle } from './collection-handle.ts';
+import { CollectionHandle, readSignal } from './collection-handle.ts';
 import type { SharedClient } from './shared-client.ts';
 import { type EntryChange, isExpired, sumOf } from './shared-wire.ts';
 import { textToValue, valueToText } from './shared-values.ts';
@@ -46,17 +47,25 @@ function createMap<Value>(handle: CollectionHandle): SharedMap<Value> {
     clear: handle.clear,
     delete: handle.delete,
     isPartial: handle.isPartial,
-    get: async (key) => {
-      const text = await handle.callKey({ operation: 'get', key });
+    get: async (key, options) => {
+      const text = await handle.callKey({ operation: 'get', key }, readSignal('map.get', options));
       return text === '' ? undefined : parse(text);
     },
     set: async (key, value, options) => {
-      await handle.write('set', key, value, writeOptions.read('map.set', options).ttlMs);
+      await handle.write('set', key, value, writeOptions.read('map.set', options));
     },
     setIfAbsent: async (key, value, options) =>
-      handle.write('set-if-absent', key, value, writeOptions.read('map.setIfAbsent', options).ttlMs),
-    entries: async () => new Map((await handle.entries()).map(({ key, value }) => [key, parse(value)])),
-    local: async () => loadLocalMap(await handle.client(), handle.id, parse),
+      handle.write('set-if-absent', key, value, writeOptions.read('map.setIfAbsent', options)),
+    entries: async (options) => {
+      const entries = await handle.entries(readSignal('map.entries', options));
+      return new Map(entries.map(({ key, value }) => [key, parse(value)]));
+    },
+    local: async (options) =>
+      openUnlessAborted(
+        readSignal('map.local', options),
+        async () => loadLocalMap(await handle.client(), handle.id, parse),
+        async (local) => local.close(),
+      ),
     changes$: handle.observe((changes) => changes.map(({ type, key, value }) => ({ type, key, value: parse(value) }))),
   };
 }
@@ -87,15 +96,15 @@ async function loadLocalMap<Value>(client: SharedClient, id: string, parse: Pars
 }
 
 function createCounter(handle: CollectionHandle): SharedCounter {
-  const add = async (amount = 1): Promise<number> => {
+  const add = async (amount = 1, options?: unknown): Promise<number> => {
     checkInteger('the amount', amount, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
-    return Number(await handle.call({ operation: 'add', value: String(amount) }));
+    return Number(await handle.call({ operation: 'add', value: String(amount) }, readSignal('a counter', options)));
   };
   return {
     clear: handle.clear,
     isPartial: handle.isPartial,
     add,
-    get: () => add(0),
+    get: (options) => add(0, options),
     value$: handle.observe((changes, { entries }, isFirst) => (isFirst || changes.length > 0 ? [sumOf(entries)] : [])),
   };
 }
@@ -107,9 +116,10 @@ function createSet(handle: CollectionHandle): SharedSet {
     delete: handle.delete,
     isPartial: handle.isPartial,
     // A set is a map whose keys are the members. The value 1 is a placeholder.
-    add: async (member, options) => handle.write('set', member, 1, writeOptions.read('set.add', options).ttlMs),
-    has: async (key) => (await handle.callKey({ operation: 'get', key })) !== '',
-    values: async () => (await handle.entries()).map(({ key }) => key),
+    add: async (member, options) => handle.write('set', member, 1, writeOptions.read('set.add', options)),
+    has: async (key, options) =>
+      (await handle.callKey({ operation: 'get', key }, readSignal('set.has', options))) !== '',
+    values: async (options) => (await handle.entries(readSignal('set.values', options))).map(({ key }) => key),
     changes$: handle.observe((changes) => changes.map(({ type, key }) => ({ type: itemTypes[type], value: key }))),
   };
 }
@@ -120,12 +130,14 @@ function createQueue<Value>(handle: CollectionHandle): SharedQueue<Value> {
     size: handle.size,
     clear: handle.clear,
     isPartial: handle.isPartial,
-    push: async (item) => {
+    push: async (item, options) => {
       const value = valueToText(item);
-      const client = await handle.client();
-      // This node chooses the item's key, not the owner. If a retried push reaches both sides of a network partition,
-      // the two copies therefore merge into one item.
-      await client.call(handle.id, { operation: 'set', key: client.createId(), value });
+      await runUnlessAborted(readSignal('queue.push', options), async () => {
+        const client = await handle.client();
+        // This node chooses the item's key, not the owner. If a retried push reaches both sides of a network partition,
+        // the two copies therefore merge into one item.
+        await client.call(handle.id, { operation: 'set', key: client.createId(), value });
+      });
     },
     take: async (given) => {
       const options = takeOptions.read('queue.take', given);

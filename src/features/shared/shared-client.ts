@@ -71,11 +71,12 @@ export class SharedClient {
     return bytesToText(await this.#deps.placement.call({ role: roleName, key: id, body, repeat: true, ordered: true }));
   }
 
-  async clear(id: string): Promise<void> {
+  async clear(id: string, signal?: AbortSignal): Promise<void> {
     // Each call deletes up to `deletesMax` entries, and returns how many remain. Other nodes may add entries meanwhile,
     // so that number may never reach 0. `remaining` therefore drops by at least `deletesMax` per call, which ends the
     // loop.
     for (let remaining = Infinity; remaining > 0;) {
+      signal?.throwIfAborted();
       remaining = Math.min(remaining - deletesMax, Number(await this.call(id, { operation: 'clear' })));
     }
   }

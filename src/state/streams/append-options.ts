@@ -1,4 +1,3 @@
-import { unlessAborted } from '../../base/abort-listener.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { headersBytesMax, headersMax } from '../../base/limits.ts';
 import { isWellFormed, utf8Length } from '../../base/text.ts';
@@ -58,7 +57,7 @@ export type CheckedAppendOptions = Resolved<typeof appendOptions>;
 
 /** Throws `invalid-options` or `invalid-topic`. */
 export function checkAppendOptions(options: AppendOptions | undefined): CheckedAppendOptions {
-  const checked = areCommonOptions(options) ? options : appendOptions.read('append', options);
+  const checked = appendOptions.isResolved(options) ? options : appendOptions.read('append', options);
   const { topic } = checked;
   const why = topic === undefined ? undefined : findTopicError(topic);
   if (why === undefined) return checked;
@@ -69,26 +68,6 @@ export function checkAppendOptions(options: AppendOptions | undefined): CheckedA
 export function checkWritable(stream: string): void {
   if (!stream.startsWith('scalebus-job.')) return;
   throw new ClusterError('invalid-options', `only its job writes to stream ${stream}: start a run instead`);
-}
-
-/** Begins a write unless the signal is aborted, and stops waiting for it when it is. */
-export function writeUnlessAborted<T>(abort: AbortSignal | undefined, write: () => Promise<T>): Promise<T> {
-  if (abort === undefined) return write();
-  if (!abort.aborted) return unlessAborted(write(), abort);
-  const context = { cause: abort.reason, ran: false };
-  return Promise.reject(new ClusterError('cancelled', 'the signal was aborted, so nothing was stored', context));
-}
-
-/** True for a valid topic, id and key alone. The copy that `read` makes of them would cost up to a tenth of an append. */
-function areCommonOptions(options: unknown): options is CheckedAppendOptions {
-  if (!isRecord(options) || Object.getPrototypeOf(options) !== Object.prototype) return false;
-  for (const name in options) {
-    const value = options[name];
-    const isValid =
-      name === 'topic' ? typeof value === 'string' : (name === 'id' || name === 'key') && isRecordName(value);
-    if (!isValid) return false;
-  }
-  return true;
 }
 
 function isRecordName(value: unknown): boolean {

@@ -1,3 +1,4 @@
+import { runUnlessAborted } from '../../base/abort-listener.ts';
 import { ClusterError, errorText } from '../../base/errors.ts';
 import { type FailureClass, isTransient } from '../../base/failures.ts';
 import { retry } from '../../base/time/retry.ts';
@@ -8,7 +9,6 @@ import { countNamedNodes } from '../../host/named-nodes.ts';
 import { registry } from '../registry/feature.ts';
 import type { EventStream, Streams, StreamSettings } from './api.ts';
 import { strictStreamsPath } from './api/strict-replicas.ts';
-import { writeUnlessAborted } from './append-options.ts';
 import { checkStreamName, readDefinition } from './definition.ts';
 import type { NodeStreams } from './node-streams.ts';
 import { defineOptions } from './options.ts';
@@ -22,7 +22,7 @@ export function createDefineAtStart(host: FeatureHost, streams: NodeStreams): St
     checkStreamName('the name of a stream', name);
     readDefinition(settings);
     const { signal } = defineOptions.read('streams.define', options);
-    return writeUnlessAborted(signal, () => defineAtStart(host, streams, { name, settings, signal }));
+    return runUnlessAborted(signal, () => defineAtStart(host, streams, { name, settings, signal }));
   };
 }
 

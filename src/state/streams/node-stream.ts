@@ -1,3 +1,4 @@
+import { runUnlessAborted } from '../../base/abort-listener.ts';
 import { ClusterError } from '../../base/errors.ts';
 import { normalizeSlashes } from '../../base/topic.ts';
 import { findReceiverVersion } from '../../cluster/bus/event-version.ts';
@@ -16,7 +17,7 @@ import type {
 } from './api.ts';
 import { messagingAttributes } from '../../io/metrics/tracing.ts';
 import { AppendQueue } from './append-queue.ts';
-import { checkAppendOptions, type CheckedAppendOptions, checkWritable, writeUnlessAborted } from './append-options.ts';
+import { checkAppendOptions, type CheckedAppendOptions, checkWritable } from './append-options.ts';
 import { toSettings } from './consumers/consumer-options.ts';
 import { createVersionFilter } from './consumers/member-version.ts';
 import { checkStreamName } from './definition.ts';
@@ -136,7 +137,7 @@ export class NodeStream implements EventStream {
 
   /** A method of its own, so that an append without a signal creates no closure. */
   #appendUnlessAborted(queue: AppendQueue, record: NewRecord, signal: AbortSignal): Promise<AppendReceipt> {
-    return writeUnlessAborted(signal, () => this.#append(queue, record));
+    return runUnlessAborted(signal, () => this.#append(queue, record));
   }
 
   #appendTraced(queue: AppendQueue, record: NewRecord): Promise<AppendReceipt> {

@@ -11,7 +11,7 @@
 import { time } from '../../config/kinds.ts';
 import { readArgument } from '../../config/method-options.ts';
 import type { Time } from '../../config/units.ts';
-import { onAbort } from '../../base/abort-listener.ts';
+import { runUnlessAborted, onAbort } from '../../base/abort-listener.ts';
 import type { Clock } from '../../base/clock.ts';
 import { ClusterError, readField } from '../../base/errors.ts';
 import { type FailureClass, isFailover } from '../../base/failures.ts';
@@ -36,7 +36,7 @@ import type {
 import { ExclusiveTurns } from './consumers/exclusive-turns.ts';
 import { isDiskError } from './replication/disk-monitor.ts';
 import type { Sinks } from '../sinks/api.ts';
-import { checkAppendOptions, publishAtOptions, writeUnlessAborted } from './append-options.ts';
+import { checkAppendOptions, publishAtOptions } from './append-options.ts';
 import { AppendQueue, type StoreBatch } from './append-queue.ts';
 import { createBacklogStreams } from './backlog-streams.ts';
 import { checkSameDefinition, checkStreamName, readDefinition, formatValue } from './definition.ts';
@@ -483,7 +483,7 @@ export class NodeStreams implements Streams {
     // The first node of a rolling upgrade has no second node for a replica.
     const others = directory.dataNodes();
     const replicated = others.length > 0 && others.every(lacksSinksIn040) ? undefined : scheduler;
-    await writeUnlessAborted(signal, () => (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs));
+    await runUnlessAborted(signal, () => (replicated ?? local.scheduler).schedule({ topic, value, headers }, atMs));
   }
 
   async remove(name: string): Promise<void> {
