@@ -49,7 +49,7 @@ describe('modules that extend a node of the command line', () => {
       'an unknown field',
       'c.mjs',
       'export const step = {}',
-      /takes no option step; give steps, functions, protocol, start/,
+      /takes no option step; did you mean steps\? Or give steps, functions, protocol, start/,
     ],
     ['no field', 'd.mjs', '', /it exports none of steps, functions, protocol, start/],
     ['a start that is no function', 'e.mjs', 'export const start = 5', /start of .*: give a function, not 5/],

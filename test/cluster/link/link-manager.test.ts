@@ -646,7 +646,7 @@ describe('RSocket clients', () => {
     one.connection.write(Uint8Array.from([...setupBytes('message/x.rsocket.composite-metadata.v0'), ...call]));
     await world.until(() => one.bytes > 0);
     assert.deepEqual(forms, ['composite stock hey']);
-    assert.deepEqual(node.events, ['up browser-1@0']);
+    assert.deepEqual(node.events, ['up browser-1 #1@0']);
     assert.equal(bytesToText(one.last.subarray(9)), 'yes');
     await world.stop();
   });
@@ -793,12 +793,12 @@ describe('RSocket clients', () => {
     const one = await dial();
     one.connection.write(setupBytes('message/x.rsocket.composite-metadata.v0'));
     await world.until(() => node.events.length > before.length);
-    assert.deepEqual(node.events.slice(before.length), ['up browser-1@0']);
+    assert.deepEqual(node.events.slice(before.length), ['up browser-1 #7@0']);
     await world.simulator.settle(guest.stop(), 1000);
     await world.stop();
   });
 
-  it('lose their name to a member that joins later', async () => {
+  it('keep their link when a member with their name joins later', async () => {
     const { world, node, dial } = await withRawClients({ authenticate: () => Promise.resolve('b') });
     const one = await dial();
     one.connection.write(setupBytes('message/x.rsocket.composite-metadata.v0'));
@@ -806,7 +806,7 @@ describe('RSocket clients', () => {
     const member = await world.add('b');
     introduce(node, member);
     await world.until(() => node.links.findLink('b')?.peer.role === 'peer');
-    assert.deepEqual(node.events, ['up b@0', 'down b@0 replaced', 'up b@1']);
+    assert.deepEqual(node.events, ['up b #1@0', 'up b@1']);
     await world.stop();
   });
 });

@@ -23,10 +23,7 @@ describe('the per-feature parts of a tenant removal', () => {
     const lacking = features.filter(
       ({ extensions = [] }) => !extensions.some(({ point }) => point === tenantParts.name),
     );
-    assert.deepEqual(
-      lacking.map(({ name }) => name),
-      Object.keys(withoutPart),
-    );
+    assert.deepEqual(lacking.map(({ name }) => name).toSorted(), Object.keys(withoutPart).toSorted());
   });
 
   it('are required for any feature that creates names for a tenant or accepts its calls', () => {
