@@ -7,8 +7,8 @@ import {
   topicToSegments,
   type TopicPattern,
 } from '../../base/topic.ts';
-import { having, text as string, withMethods } from '../../config/kinds.ts';
-import { methodOptions } from '../../config/method-options.ts';
+import { fields, having, text as string, withMethods } from '../../config/kinds.ts';
+import { readArgument } from '../../config/method-options.ts';
 import type { OnlyValues } from './api.ts';
 
 /**
@@ -36,7 +36,7 @@ export function createSubscriptionFilter(patterns: string | readonly string[], o
   if (!Array.isArray(strings) || strings.length === 0 || strings.some((text) => typeof text !== 'string')) {
     throw new ClusterError('invalid-topic', 'give a pattern or a list of patterns');
   }
-  if (only !== undefined) onlyOptions.read('only', only);
+  if (only !== undefined) readArgument('only', onlyField, only);
   const parsed = uniquePatterns(strings.flatMap((text) => parsePattern(text)));
   const [first] = parsed;
   return parsed.length === 1 && first instanceof PlainPattern && only === undefined
@@ -44,7 +44,7 @@ export function createSubscriptionFilter(patterns: string | readonly string[], o
     : new MultiPatternFilter(parsed, only);
 }
 
-const onlyOptions = methodOptions({
+const onlyField = fields({
   capture: string({ required: true, expected: 'the name of a captured segment' }),
   values: having(withMethods('a Set of strings', ['has', 'values']), { required: true }),
 });
