@@ -2,6 +2,7 @@ import type { BoundedQueue } from '../../base/collections/bounded-queue.ts';
 import type { MonotonicMs } from '../../base/clock.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import type { AsyncContext } from '../../io/nodejs/async-context.ts';
+import type { HandlerRun } from '../../io/nodejs/running-handlers.ts';
 import type { BusEvent } from './api.ts';
 import type { SharedEvent } from './event.ts';
 import type { Barrier } from './barrier.ts';
@@ -45,7 +46,7 @@ export class SubscriberState {
   /** True if `queue` has grown so much that its memory should be freed when it is empty. */
   hasLongQueue = false;
   /**
-   * Number of further handlers to run with `trackHandler`, which is too slow for every event. A deadlock needs all slots,
+   * Number of further handlers to run with `enterHandler`, which is too slow for every event. A deadlock needs all slots,
    * so with the default concurrency nearly every handler must publish to its own subscription, and the first ones show
    * that. The number is infinite once one has, and with a lower concurrency.
    */
@@ -80,6 +81,8 @@ export interface SettleCallbacks {
 export interface SharedResult {
   readonly topics: string[];
   readonly barriers: (Barrier | undefined)[];
+  /** The handlers among them that are tracked. */
+  readonly runs: HandlerRun[];
 }
 
 /** An event in the queue of a subscription. */

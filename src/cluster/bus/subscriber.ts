@@ -15,7 +15,13 @@ import type {
 import type { Counter } from '../../io/metrics/api.ts';
 import type { Tracing } from '../../io/metrics/tracing.ts';
 import { captureContext } from '../../io/nodejs/async-context.ts';
-import { isInsideHandlerOf, trackHandler } from '../../io/nodejs/running-handlers.ts';
+import {
+  endHandler,
+  enterHandler,
+  type HandlerRun,
+  isInsideHandlerOf,
+  leaveHandler,
+} from '../../io/nodejs/running-handlers.ts';
 import { traceHandler } from './bus-spans.ts';
 import { OwnEvent, type SharedEvent } from './event.ts';
 import { Barrier } from './barrier.ts';
@@ -313,22 +319,28 @@ export class Subscriber implements SubscriptionStats {
   #run(event: BusEvent, done: Barrier | undefined): void {
     let result: unknown;
     let isAsync: boolean;
+    const run = this.#state === undefined ? undefined : this.#track(this.#state, done !== undefined);
     try {
-      const { tracing } = this.#host;
-      const state = this.#state;
-      if (state !== undefined && state.trackedRunsLeft > 0) result = this.#runTracked(event, done !== undefined);
-      else if (done === undefined && tracing === undefined) result = this.#handler(event);
+      if (done === undefined && this.#host.tracing === undefined) result = this.#handler(event);
       else result = this.#runTracedOrAwaited(event, done !== undefined);
       isAsync = result instanceof Promise || isThenable(result);
     } catch (error) {
+      if (run !== undefined) leaveHandler(run);
+      endHandler(run);
       this.#fail(event.topic, error, done);
       return;
     }
-    if (!isAsync) {
-      this.handled += 1;
-      done?.settle(true);
+    if (run !== undefined) leaveHandler(run);
+    if (isAsync) {
+      this.#awaitHandler(result, event.topic, done, run);
       return;
     }
+    endHandler(run);
+    this.handled += 1;
+    done?.settle(true);
+  }
+
+  #awaitHandler(result: unknown, topic: string, done: Barrier | undefined, run: HandlerRun | undefined): void {
     const { state } = this;
     state.running += 1;
     if (this.options.group?.strategy === 'least-pending') {
@@ -341,46 +353,50 @@ export class Subscriber implements SubscriptionStats {
     // delays its callback, so the first event would finish after the others.
     if (result === state.lastResult && isNativePromise(result)) {
       const sharedResult = (state.sharedResult ??= this.#awaitShared(result));
-      sharedResult.topics.push(event.topic);
+      sharedResult.topics.push(topic);
       sharedResult.barriers.push(done);
-    } else this.#awaitResult(result, event.topic, done);
+      if (run !== undefined) sharedResult.runs.push(run);
+    } else this.#awaitResult(result, topic, done, run);
   }
 
   /** Waits for a handler's promise. An async function would allocate one more promise per event. */
-  #awaitResult(result: unknown, topic: string, barrier: Barrier | undefined): void {
+  #awaitResult(result: unknown, topic: string, barrier: Barrier | undefined, run: HandlerRun | undefined): void {
     const { state } = this;
     state.lastResult = result;
     state.sharedResult = undefined;
     const { onHandled, onFailed } =
-      barrier === undefined && state.settleCallbacks?.topic === topic
+      barrier === undefined && run === undefined && state.settleCallbacks?.topic === topic
         ? state.settleCallbacks
-        : this.#createSettleCallbacks(topic, barrier);
+        : this.#createSettleCallbacks(topic, barrier, run);
     // A promise of another library may throw in `then`, or settle twice.
     void (isNativePromise(result) ? result : Promise.resolve(result)).then(onHandled, onFailed);
   }
 
   /**
-   * Creates the callbacks for a handler's promise. Without a barrier they depend only on the topic, so they are cached
-   * for the next event, and `onHandled` is reused even for another topic.
+   * Creates the callbacks for a handler's promise. Without a barrier or tracking they depend only on the topic, so they
+   * are cached for the next event, and `onHandled` is reused even for another topic.
    */
-  #createSettleCallbacks(topic: string, barrier: Barrier | undefined): SettleCallbacks {
+  #createSettleCallbacks(topic: string, barrier: Barrier | undefined, run: HandlerRun | undefined): SettleCallbacks {
     const { state } = this;
-    const onHandled = barrier === undefined ? state.settleCallbacks?.onHandled : undefined;
+    const isReusable = barrier === undefined && run === undefined;
+    const onHandled = isReusable ? state.settleCallbacks?.onHandled : undefined;
     const callbacks: SettleCallbacks = {
       topic,
-      onHandled: onHandled ?? this.#createOnHandled(barrier),
+      onHandled: onHandled ?? this.#createOnHandled(barrier, run),
       onFailed: (error) => {
+        endHandler(run);
         this.#clearLastResult();
         this.#onHandlerEnded();
         this.#fail(topic, error, barrier);
       },
     };
-    if (barrier === undefined) state.settleCallbacks = callbacks;
+    if (isReusable) state.settleCallbacks = callbacks;
     return callbacks;
   }
 
-  #createOnHandled(barrier: Barrier | undefined): () => void {
+  #createOnHandled(barrier: Barrier | undefined, run: HandlerRun | undefined): () => void {
     return () => {
+      endHandler(run);
       this.#clearLastResult();
       this.#succeed(barrier);
     };
@@ -391,13 +407,15 @@ export class Subscriber implements SubscriptionStats {
    * their own.
    */
   #awaitShared(result: Promise<unknown>): SharedResult {
-    const sharedResult: SharedResult = { topics: [], barriers: [] };
+    const sharedResult: SharedResult = { topics: [], barriers: [], runs: [] };
     void result.then(
       () => {
+        for (const run of sharedResult.runs) endHandler(run);
         for (const barrier of sharedResult.barriers) this.#succeed(barrier);
         return undefined;
       },
       (error: unknown) => {
+        for (const run of sharedResult.runs) endHandler(run);
         for (const [at, topic] of sharedResult.topics.entries()) {
           this.#onHandlerEnded();
           this.#fail(topic, error, sharedResult.barriers[at]);
@@ -422,10 +440,10 @@ export class Subscriber implements SubscriptionStats {
     done?.settle(true);
   }
 
-  #runTracked(event: BusEvent, isAwaited: boolean): unknown {
-    this.state.trackedRunsLeft -= 1;
-    if (this.options.isBuiltIn === true) return this.#runTracedOrAwaited(event, isAwaited);
-    return trackHandler(this, isAwaited, () => this.#runTracedOrAwaited(event, isAwaited));
+  #track(state: SubscriberState, isAwaited: boolean): HandlerRun | undefined {
+    if (state.trackedRunsLeft === 0) return undefined;
+    state.trackedRunsLeft -= 1;
+    return this.options.isBuiltIn === true ? undefined : enterHandler(this, isAwaited);
   }
 
   #runTracedOrAwaited(event: BusEvent, isAwaited: boolean): unknown {

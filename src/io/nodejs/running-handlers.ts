@@ -4,31 +4,44 @@
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 
-interface HandlerRun {
+/** One call of a handler. */
+export interface HandlerRun {
   /** The subscription, until the handler has finished. Timers that it has set keep this object longer. */
   owner: object | undefined;
-  /** The handler on this node that waits for this one. */
-  waiter: HandlerRun | undefined;
+  /** The handler on this node that has published the event, until this one has finished. */
+  outer: HandlerRun | undefined;
+  /** True if `outer` waits for this handler. */
+  readonly isAwaited: boolean;
 }
 
-const runs = new AsyncLocalStorage<HandlerRun>();
+const runs = new AsyncLocalStorage<HandlerRun | undefined>();
 
-/** Runs a handler of `owner` so that `isInsideHandlerOf` finds it. `isAwaited` means that its publisher waits for it. */
-export function trackHandler(owner: object, isAwaited: boolean, handle: () => unknown): unknown {
-  const run: HandlerRun = { owner, waiter: isAwaited ? runs.getStore() : undefined };
-  const end = (): void => void (run.owner = run.waiter = undefined);
-  let result: unknown;
-  try {
-    result = runs.run(run, handle);
-    return result;
-  } finally {
-    if (result instanceof Promise) result.then(end, end);
-    else end();
-  }
+/**
+ * Marks the code from here to `leaveHandler`, and all that it starts, as a handler of `owner`. `isAwaited` means that its
+ * publisher waits for it. Unlike `AsyncLocalStorage.run`, this adds no frames to the stack of the handler's errors, by
+ * which the log recognizes a repeated error.
+ */
+export function enterHandler(owner: object, isAwaited: boolean): HandlerRun {
+  const outer = runs.getStore();
+  const run: HandlerRun = { owner, outer, isAwaited };
+  runs.enterWith(run);
+  return run;
+}
+
+/** Call this as soon as the handler has returned or thrown. */
+export function leaveHandler(run: HandlerRun): void {
+  runs.enterWith(run.outer);
+}
+
+/** Call this when the handler has finished, which for an asynchronous one is when its promise has settled. */
+export function endHandler(run: HandlerRun | undefined): void {
+  if (run !== undefined) run.owner = run.outer = undefined;
 }
 
 /** Whether the current code belongs to a running handler of `owner`, or to a handler for which one waits. */
 export function isInsideHandlerOf(owner: object): boolean {
-  for (let run = runs.getStore(); run !== undefined; run = run.waiter) if (run.owner === owner) return true;
+  for (let run = runs.getStore(); run !== undefined; run = run.isAwaited ? run.outer : undefined) {
+    if (run.owner === owner) return true;
+  }
   return false;
 }
