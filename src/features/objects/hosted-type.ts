@@ -12,7 +12,7 @@ import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { NodeHealth } from '../../host/node-health.ts';
 import type { ObjectNode, ObjectSchemas, ObjectType } from './api.ts';
-import type { CallResult, OwnedCall, PlacedRole, Placement } from '../../state/placement/api.ts';
+import type { CallResult, OwnedCall, PlacedRole, Placement, PlacementRole, SlotChoice } from '../../state/placement/api.ts';
 import { missingMethodError } from '../../state/placement/api/missing-method.ts';
 import { Alarms } from './alarms.ts';
 import { LoadedObject } from './loaded-object.ts';
@@ -38,7 +38,7 @@ export interface ObjectsDeps {
   /** Encodes and decodes the calls and records of objects. */
   readonly wire: ObjectWire;
   /** Returns the number of slots for a type without `slots`, or `undefined` if the node stops first. */
-  readonly chooseSlots: (role: string) => Promise<number | undefined> | number;
+  readonly chooseSlots: (role: string) => Promise<SlotChoice | undefined>;
   readonly node: ObjectNode;
   readonly createId: () => string;
   readonly health: Pick<NodeHealth, 'addCheck'>;
@@ -75,6 +75,7 @@ export class HostedType implements TypeContext {
   readonly outboxAlarms: Alarms;
   readonly node: ObjectNode;
   readonly createId: () => string;
+  readonly merge: TypeContext['merge'];
   /** Enforces `methodMsMax` for asynchronous methods. */
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
@@ -90,7 +91,7 @@ export class HostedType implements TypeContext {
   readonly #loaded = new Map<number, Map<string, LoadedObject>>();
   #cancelSweep: CancelTimer | undefined;
 
-  constructor({ name, definition }: ObjectType, slots: number, deps: ObjectsDeps) {
+  constructor({ name, definition }: ObjectType, joining: Pick<PlacementRole, 'slots' | 'rejoin'>, deps: ObjectsDeps) {
     const { placement, bus, clock, logger, wire, contexts } = deps;
     const { state, methods, reads = {}, schemas = {}, merge, copies, stored } = definition;
     // A strict object never has two owners, and is unavailable without a majority. That is the default, unless the type
@@ -102,6 +103,7 @@ export class HostedType implements TypeContext {
     this.clock = clock;
     this.codec = wire;
     this.contexts = contexts;
+    this.merge = (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides);
     this.node = deps.node;
     this.createId = deps.createId;
     this.methodMsMax = methodMsMax;
@@ -125,7 +127,7 @@ export class HostedType implements TypeContext {
     let isJoined = false;
     this.role = placement.join({
       ...withoutUndefined({ copies, stored }),
-      slots,
+      ...joining,
       strict,
       ...(copies !== 1 && { onDataNodes: 'recruited' }),
       name: typeToRole(name),
@@ -133,7 +135,7 @@ export class HostedType implements TypeContext {
       // With a `merge` function, no changes are dropped after a partition. This only informs the operator.
       isLossless: merge !== undefined,
       handle: (call) => this.#handle(call),
-      merge: (key, sides, dropped) => mergeObject({ type: this, bus, merge, dropped }, key, sides),
+      merge: this.merge,
       // Called when this node becomes the owner of a slot, and when it ceases to be.
       loaded: (slot) => {
         if (isJoined) this.#scheduleStoredWork(slot);
@@ -232,11 +234,13 @@ export class HostedType implements TypeContext {
   }
 
   #scheduleStoredWork(slot: number): void {
-    for (const [key, record] of this.role.records(slot)) {
-      const pending = findPendingWork(record);
-      if (pending?.reminderAtMs !== undefined) this.reminderAlarms.set(slot, key, pending.reminderAtMs);
-      if (pending?.hasOutbox === true) this.outboxAlarms.set(slot, key, 0);
-    }
+    for (const [key, record] of this.role.records(slot)) this.schedule(slot, key, record);
+  }
+
+  schedule(slot: number, key: string, record: Uint8Array): void {
+    const pending = findPendingWork(record);
+    if (pending?.reminderAtMs !== undefined) this.reminderAlarms.set(slot, key, pending.reminderAtMs);
+    if (pending?.hasOutbox === true) this.outboxAlarms.set(slot, key, 0);
   }
 
   #dropSlot(slot: number): void {

@@ -145,6 +145,7 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     this.#load();
     if (call.kind === callKinds.reminder) return this.#runReminder();
     if (call.kind === callKinds.timer) return this.#runTimer();
+    if (call.kind === callKinds.merge && call.input instanceof Uint8Array) return this.#merge(call.input);
     if (call.kind === callKinds.outbox) return this.#serveOutbox(call.input);
     // The run belongs to this object, and starts from its current state and reminders.
     return this.#invoke(new MethodRun(this, this), call, remainingMs, caller);
@@ -169,6 +170,16 @@ export class LoadedObject implements RunOwner, ObjectRecord {
     if (delivered.size === 0) return { answer: wire.writeValue(this.outbox) };
     if (this.outbox.length === storedCount) return { answer: emptyBytes };
     return { answer: emptyBytes, change: { value: this.#encode(this) } };
+  }
+
+  /** The other record counts as the older side of a partition. */
+  #merge(other: Uint8Array): CallResult {
+    const { type, slot, key } = this;
+    const own = type.role.read(key);
+    const value = own === undefined ? other : type.merge(key, [own, other].map((side) => ({ value: side, writer: '' })));
+    if (value !== undefined) type.schedule(slot, key, value);
+    this.#isDecoded = false;
+    return { answer: emptyBytes, change: { value } };
   }
 
   /** Returns `undefined` if nothing is left to store. */

@@ -3,10 +3,11 @@ import { AbortListener } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { type ErrorOrigin, toReceivedError } from '../../base/error-body.ts';
 import { ClusterError, withoutCode } from '../../base/errors.ts';
+import { retryWhile } from '../../base/time/retry.ts';
 import { endsInTime } from '../../base/time/waiting.ts';
 import type { ObjectCallOptions, ObjectType } from './api.ts';
 import { findMissingMethod } from '../../state/placement/api/missing-method.ts';
-import type { KeyCall, KeyPlacement } from '../../state/placement/api.ts';
+import type { KeyCall, KeyPlacement, PlacementRole, SlotChoice } from '../../state/placement/api.ts';
 import { checkTypeName } from './define-object.ts';
 import { HostedType, type ObjectsDeps, typeToRole } from './hosted-type.ts';
 import { withCaller } from './local-caller.ts';
@@ -49,21 +50,51 @@ export class NodeObjects {
     }
     const hosting = this.#host(type);
     if (await endsInTime(this.#deps.clock, slotLookupWaitMs, hosting)) return;
-    hosting.catch((error: unknown) =>
-      this.#deps.logger.error('this node cannot host an object type', { type: name, error }),
-    );
+    hosting.catch((error: unknown) => this.#logUnhosted(name, error));
   }
 
   async #host(type: ObjectType): Promise<void> {
     const { name, definition } = type;
     this.#defined.add(name);
     try {
-      const slots = definition.slots ?? (await this.#deps.chooseSlots(typeToRole(name)));
-      if (slots !== undefined) this.types.set(name, new HostedType(type, slots, this.#deps));
+      const choice: SlotChoice | undefined =
+        definition.slots === undefined ? await this.#deps.chooseSlots(typeToRole(name)) : { slots: definition.slots };
+      if (choice === undefined) return;
+      const rejoin: PlacementRole['rejoin'] = (slots, records, left) => {
+        this.types.delete(name);
+        left.then(() => this.#rejoin(type, slots, records)).catch((error: unknown) => this.#logUnhosted(name, error));
+      };
+      this.types.set(name, new HostedType(type, { slots: choice.slots, ...(choice.isNew && { rejoin }) }, this.#deps));
     } catch (error) {
       this.#defined.delete(name);
       throw error;
     }
+  }
+
+  /** Hosts a type that was not new after all, and brings the objects that were changed here to their real owners. */
+  async #rejoin(type: ObjectType, slots: number, records: Iterable<readonly [string, Uint8Array]>): Promise<void> {
+    const { clock, logger, placement, wire, stopRequested } = this.#deps;
+    const hosted = new HostedType(type, { slots }, this.#deps);
+    this.types.set(type.name, hosted);
+    logger.info('an object type takes the number of slots that other nodes have', { type: type.name, slots });
+    for (const [key, record] of records) {
+      const request = { role: hosted.role.name, key, body: wire.writeCall(callKinds.merge, '', record), repeat: true };
+      await retryWhile(
+        clock,
+        {
+          budget: 'object merge',
+          pause: { backoffMs: 1000, backoffMaxMs: 30_000 },
+          isWanted: () => !stopRequested.cancelled,
+          wake: (listener) => stopRequested.listen(listener),
+          onRetry: (error) => hosted.logError('changes of an object wait to be merged by its owner', key, error),
+        },
+        () => placement.call(request),
+      );
+    }
+  }
+
+  #logUnhosted(type: string, error: unknown): void {
+    this.#deps.logger.error('this node cannot host an object type', { type, error });
   }
 
   call(

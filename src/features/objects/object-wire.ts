@@ -26,9 +26,10 @@ import { methodLengthMax } from './options.ts';
 
 /**
  * The kinds of calls. `reminder` and `timer` run the object's earliest reminder or timer, if it is due. `outbox` removes
- * the items whose ids are its input from the outbox. Without any, it responds with the items.
+ * the items whose ids are its input from the outbox. Without any, it responds with the items. `merge` brings a record
+ * from a node that has owned the object at the same time.
  */
-export const callKinds = { method: 0, reminder: 1, timer: 2, outbox: 4 } as const;
+export const callKinds = { method: 0, reminder: 1, timer: 2, outbox: 4, merge: 5 } as const;
 
 /** A call to an object. */
 export interface ObjectCall {

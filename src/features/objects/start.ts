@@ -32,6 +32,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
   const wire = new ObjectWire(createMsgpackCodec({ codeGeneration: false }, logger));
   const origin = { node: host.name, exposeStacks: host.options.exposeStacks };
   const { contexts } = host.clusterParts;
+  const { objectSlots } = host.environment;
   const objects = new NodeObjects(
     {
       placement,
@@ -40,7 +41,7 @@ export async function start(host: FeatureHost<Pick<ErrorOrigin, 'exposeStacks'>>
       logger,
       wire,
       contexts,
-      chooseSlots: (role) => host.environment.objectSlots ?? running.chooseSlots(role),
+      chooseSlots: async (role) => (objectSlots === undefined ? running.chooseSlots(role) : { slots: objectSlots }),
       node: objectNodeOf(host),
       createId: () => host.environment.secrets.randomBytes(16).toHex(),
       health: healthOf(host),

@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts';
 import type { TimerWheel } from '../../base/time/timer-wheel.ts';
 import type { NodeContexts } from '../../cluster/rpc/node-contexts.ts';
 import type { KeyedObject, ObjectNode } from './api.ts';
-import type { PlacedRole } from '../../state/placement/api.ts';
+import type { PlacedRole, PlacementRole } from '../../state/placement/api.ts';
 import type { Alarms } from './alarms.ts';
 import type { ObjectRecord, ObjectWire } from './object-wire.ts';
 
@@ -44,6 +44,10 @@ export interface TypeContext {
   readonly deadlines: TimerWheel;
   readonly methodMsMax: number;
   readonly counts: ObjectCounts;
+  /** Combines the records of an object that has had several owners, newest first. */
+  readonly merge: NonNullable<PlacementRole['merge']>;
+  /** Sets the alarms for the reminders and the outbox of a record. */
+  schedule(slot: number, key: string, record: Uint8Array): void;
   /** Returns the method with this name. Throws `not-found`. */
   method(name: string): ObjectMethod;
   /** The name of a method that is given by its name or as its function. Throws `not-found` or `invalid-options`. */

@@ -136,8 +136,23 @@ export interface PlacementRole {
    * running calls have ended. `lost`: another node took over; writes of calls that are still running are rejected.
    */
   released?(slot: number, reason: 'handed-over' | 'lost'): void;
+  /**
+   * @internal For a module that has taken the role for new, as a restarted seed can before its peers have found it.
+   * Called if an older node turns out to have other `slots`. When `left` resolves, this node has left the role and
+   * deleted its `records`, and the module should join again.
+   */
+  readonly rejoin?:
+    | ((slots: number, records: readonly (readonly [key: string, value: Uint8Array])[], left: Promise<void>) => void)
+    | undefined;
   /** @internal Called when this node leaves the role with records that no disk has, and no other node takes them. */
   abandoned?(records: number): void;
+}
+
+/** The number of slots with which to join a role. */
+export interface SlotChoice {
+  readonly slots: number;
+  /** True if this node has found no trace of the role. See `PlacementRole.rejoin`. */
+  readonly isNew?: boolean;
 }
 
 /** A role on a node that joined it. */

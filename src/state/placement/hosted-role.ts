@@ -351,12 +351,29 @@ export class HostedRole implements PlacedRole {
     return left;
   }
 
-  async erase(): Promise<void> {
-    this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
+  erase(): Promise<void> {
     // Void the role's claims in the registry. They list the nodes that have each slot's records, and a later role of
     // this name would wait forever for those. If the role has already ended through `leave`, the ledger is closed, so
     // this does nothing and the claims stay.
     this.#mode.ledger?.endClaims();
+    return this.#discard();
+  }
+
+  /**
+   * Gives the role up because an older node has it with another number of slots, if the module can join it again. That
+   * node's claims stay.
+   */
+  yieldTo(slots: number): void {
+    if (this.#definition.rejoin === undefined || this.#leaving !== undefined) return;
+    const records = [...this.owned()].flatMap((slot) => {
+      this.#changes.flush(slot);
+      return Array.from(this.records(slot), ([key, value]) => [key, value.slice()] as const);
+    });
+    this.#definition.rejoin(slots, records, this.#discard());
+  }
+
+  async #discard(): Promise<void> {
+    this.#leaving ??= { left: Promise.resolve(), untilMs: this.#deps.clock.now() };
     if (this.#deps.machine.roles.get(this.name) === this.#roleMachine) this.end();
     await this.#deps.erase(async () => this.#store?.erase());
     if (this.#store !== undefined) await this.#deps.state?.stored();

@@ -17,7 +17,7 @@ import { PlacementMachine, tickMs } from './machine/placement-machine.ts';
 import { readItem } from './machine/placement-wire.ts';
 import type { Links } from '../../cluster/link/api.ts';
 import type { Membership } from '../../cluster/membership/api.ts';
-import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo } from './api.ts';
+import type { KeyCall, KeyPlacement, PlacedRole, Placement, RoleInfo, SlotChoice } from './api.ts';
 import type { Registry } from '../registry/api.ts';
 import type { SinkRole } from '../sinks/api.ts';
 import type { NodeHealth } from '../../host/node-health.ts';
@@ -34,7 +34,7 @@ import { RecruitedReplicas } from './recruited-replicas.ts';
 import { KeyCaller } from './key-caller.ts';
 import { PeerChannels } from './peer-channels.ts';
 import { nodeRowKey, nodeRowValue } from '../../host/placement-node-row.ts';
-import { readRoleKey } from './placement-rows.ts';
+import { readRoleKey, readRoleRow } from './placement-rows.ts';
 import { PresentNodes } from './present-nodes.ts';
 import { HostedRole } from './hosted-role.ts';
 import type { RoleDefinition } from './hosted-role-deps.ts';
@@ -231,7 +231,7 @@ export class NodePlacement implements Placement {
     return hosted?.isCopyOnly === true ? hosted : undefined;
   }
 
-  chooseSlots(role: string): Promise<number | undefined> {
+  chooseSlots(role: string): Promise<SlotChoice | undefined> {
     this.#joining.add(role);
     return beginOutsideCalls(() => lookUpSlots(this.#deps, role)).finally(() => this.#joining.delete(role));
   }
@@ -472,11 +472,19 @@ export class NodePlacement implements Placement {
     // A key without `part` is the node's main row for the role. The others each list a part of the slots that it owns.
     if (key.part === undefined) {
       view.setNode(node.name, value);
-      if (view.mismatched.size > 0) this.#warn(key.role, 'misfit');
+      if (view.mismatched.has(node.name)) this.#resolveMismatch(key.role, node, value);
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#hostedRoles.get(key.role)?.nodesChanged();
     } else view.setOwned(node.name, key.part, value);
     this.#caller.scheduleRetry(key.role);
+  }
+
+  /** Of two nodes that differ in the slots of a role, the one that has started later gives way, if it can. */
+  #resolveMismatch(role: string, node: NodeId, row: Uint8Array | undefined): void {
+    const slots = row && readRoleRow(row)?.slots;
+    const hosted = this.#hostedRoles.get(role);
+    if (slots !== undefined && node.epoch < this.#deps.links.self.epoch) hosted?.yieldTo(slots);
+    if (this.#views.has(role)) this.#warn(role, 'misfit');
   }
 
   /** The nodes and slot owners of a role, loaded from the table on first use; `undefined` if no node has the role. */

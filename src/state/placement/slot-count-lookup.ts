@@ -8,6 +8,7 @@ import type { SharedTable } from '../../cluster/table/api.ts';
 import type { Links } from '../../cluster/link/api.ts';
 import { findDefaultSlotsOf040 } from '../../host/upgrade-from-0.4.ts';
 import type { Registry } from '../registry/api.ts';
+import type { SlotChoice } from './api.ts';
 import { readStoredSlots } from './api/read-stored-slots.ts';
 import { claimsPath } from './claim-json.ts';
 import type { ClusterSetup } from './cluster-setup.ts';
@@ -38,7 +39,7 @@ const retryMs = 250;
  * never change, so this waits for as long as a data directory that may have the role is out of reach. Resolves with
  * `undefined` if the node stops first.
  */
-export function lookUpSlots(deps: SlotLookupDeps, role: string): Promise<number | undefined> {
+export function lookUpSlots(deps: SlotLookupDeps, role: string): Promise<SlotChoice | undefined> {
   const { clock, logger, stopRequested } = deps;
   return retryWhile(
     clock,
@@ -52,7 +53,8 @@ export function lookUpSlots(deps: SlotLookupDeps, role: string): Promise<number 
     async () => {
       const found = findKnownSlots(deps, role) ?? (await fetchStoredSlots(deps, role));
       // Another node may have joined the role meanwhile.
-      return findKnownSlots(deps, role) ?? found ?? slotsDefault;
+      const slots = findKnownSlots(deps, role) ?? found;
+      return slots === undefined ? { slots: slotsDefault, isNew: true } : { slots };
     },
   );
 }

@@ -4,7 +4,7 @@
  * between nodes as a whole.
  */
 import { NodePlacement, type NodePlacementDeps } from './node-placement.ts';
-import type { Placement } from './api.ts';
+import type { Placement, SlotChoice } from './api.ts';
 import { CounterMetrics, type CounterReading } from '../../io/metrics/counter-metrics.ts';
 import { healthOf } from '../../host/node-health.ts';
 import { replicationFactorOf } from '../../host/replication-factor.ts';
@@ -41,7 +41,7 @@ export interface RunningPlacement {
    * else the default. While that is unknown, it waits, and so do this node's calls to the role. Resolves with
    * `undefined` if the node stops first.
    */
-  chooseSlots(role: string): Promise<number | undefined>;
+  chooseSlots(role: string): Promise<SlotChoice | undefined>;
   /**
    * Returns the newest change of each slot of a role in the data directory. Another node queries it before taking over,
    * so that it does not continue with outdated records.
@@ -108,7 +108,7 @@ export function start(host: FeatureHost<PlacementHostOptions>): RunningPlacement
     state === undefined || retained?.isHidden(role) === true ? [] : readSlotEnds(state, role);
   const eraseReplicas = async (role: string): Promise<void> => placement.findReplicaOnly(role)?.erase();
   const readSlots = (role: string): number | undefined => state && readStoredSlots(state, role);
-  const chooseSlots = (role: string): Promise<number | undefined> => placement.chooseSlots(role);
+  const chooseSlots = (role: string): Promise<SlotChoice | undefined> => placement.chooseSlots(role);
   return { placement, chooseSlots, readEnds, readSlots, eraseReplicas, close, stop };
 }
 

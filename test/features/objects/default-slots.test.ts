@@ -81,6 +81,32 @@ describe('a type without the option slots', () => {
     assert.equal(await slotsOn('w'), 16);
   });
 
+  for (const [what, options] of [['without a registry', {}], ['that is the only voter', { registry: true }]] as const) {
+    it(`changes to the number of the others on a restarted seed ${what}`, async () => {
+      sim = new SimCluster(1, ['a', 'b', 'c']);
+      const seeds = ['a:7700'];
+      const merge = (newer: number, older: number): number => newer + older;
+      const own = 'registry' in options ? {} : { merge };
+      const addTo = (name: string, key: string, amount: number): Promise<number> =>
+        sim.settle(sim.node(name).objects.get(counter, key).add(amount, { timeout: '60s' }));
+      await start(['a'], { seeds, ...options });
+      await start(['b', 'c'], { seeds });
+      for (const name of ['b', 'c']) await define(name, defineObject('counter', { ...definition, ...own, slots: 16 }));
+      await addTo('b', 'old', 10);
+      await sim.settle(sim.stop('a'));
+      sim.network.faults.partition(['a'], ['b', 'c']);
+      await start(['a'], { seeds, ...options });
+      await define('a', defineObject('counter', { ...definition, ...own }));
+      assert.deepEqual([await addTo('a', 'old', 1), await addTo('a', 'new', 2), await slotsOn('a')], [1, 2, 256]);
+      sim.network.faults.heal();
+      await sim.pass(60_000);
+      assert.equal(await slotsOn('a'), 16);
+      for (const name of ['a', 'b']) {
+        assert.deepEqual([await addTo(name, 'old', 0), await addTo(name, 'new', 0)], ['merge' in own ? 11 : 10, 2]);
+      }
+    });
+  }
+
   it('lets a node stop while the number is unknown', async () => {
     await start(['a'], voters);
     await define('a');
