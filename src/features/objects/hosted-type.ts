@@ -12,7 +12,14 @@ import { checkValue } from '../../cluster/rpc/serving/schema-check.ts';
 import type { CancelToken } from '../../base/cancel.ts';
 import type { NodeHealth } from '../../host/node-health.ts';
 import type { ObjectNode, ObjectSchemas, ObjectType } from './api.ts';
-import type { CallResult, OwnedCall, PlacedRole, Placement, PlacementRole, SlotChoice } from '../../state/placement/api.ts';
+import type {
+  CallResult,
+  OwnedCall,
+  PlacedRole,
+  Placement,
+  PlacementRole,
+  SlotChoice,
+} from '../../state/placement/api.ts';
 import { missingMethodError } from '../../state/placement/api/missing-method.ts';
 import { Alarms } from './alarms.ts';
 import { LoadedObject } from './loaded-object.ts';

@@ -176,7 +176,13 @@ export class LoadedObject implements RunOwner, ObjectRecord {
   #merge(other: Uint8Array): CallResult {
     const { type, slot, key } = this;
     const own = type.role.read(key);
-    const value = own === undefined ? other : type.merge(key, [own, other].map((side) => ({ value: side, writer: '' })));
+    const value =
+      own === undefined
+        ? other
+        : type.merge(
+            key,
+            [own, other].map((side) => ({ value: side, writer: '' })),
+          );
     if (value !== undefined) type.schedule(slot, key, value);
     this.#isDecoded = false;
     return { answer: emptyBytes, change: { value } };

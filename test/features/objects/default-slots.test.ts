@@ -81,7 +81,10 @@ describe('a type without the option slots', () => {
     assert.equal(await slotsOn('w'), 16);
   });
 
-  for (const [what, options] of [['without a registry', {}], ['that is the only voter', { registry: true }]] as const) {
+  for (const [what, options] of [
+    ['without a registry', {}],
+    ['that is the only voter', { registry: true }],
+  ] as const) {
     it(`changes to the number of the others on a restarted seed ${what}`, async () => {
       sim = new SimCluster(1, ['a', 'b', 'c']);
       const seeds = ['a:7700'];
