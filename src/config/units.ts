@@ -81,9 +81,12 @@ function findFixedLengthMs(duration: TemporalDuration): number | undefined {
   return seconds * 1000 + duration.milliseconds + duration.microseconds / 1e3 + duration.nanoseconds / 1e6;
 }
 
-/** Converts a {@link Time} to whole milliseconds since 1970. Returns `undefined` for anything else. */
+/**
+ * Converts a {@link Time} to whole milliseconds since 1970. A number is rounded up, so that nothing is due early.
+ * Returns `undefined` for anything else.
+ */
 export function findTimeMs(value: unknown): number | undefined {
-  if (typeof value === 'number') return Math.abs(value) <= timeMaxMs ? Math.floor(value) : undefined;
+  if (typeof value === 'number') return Math.abs(value) <= timeMaxMs ? Math.ceil(value) : undefined;
   if (typeof value === 'string') return findIsoTimeMs(value);
   if (isExactTime(value)) return value.epochMilliseconds;
   return typeof value === 'object' && value !== null && isDate(value) ? findTimeMs(value.valueOf()) : undefined;
