@@ -19,6 +19,15 @@ class Secret {
   }
 }
 
+class Money {
+  readonly currency = 'EUR';
+  readonly #cents = 5;
+
+  get cents(): number {
+    return this.#cents;
+  }
+}
+
 class Samples extends Int16Array {}
 class Index extends Map<unknown, unknown> {}
 
@@ -32,6 +41,7 @@ function createCycle(): object {
 export const refusedValues: readonly unknown[] = [
   new Decimal('0.1'),
   new Secret(),
+  new Money(),
   new URLSearchParams('a=1'),
   /a/g,
   new RangeError('too few'),

@@ -33,7 +33,32 @@ export function recordToData(value: object): unknown {
 
 function toRecordFields(value: object): unknown {
   const fields = withoutMethods(value);
-  return Object.keys(fields).length === 0 && hasHiddenState(value) ? notData : fields;
+  if (Object.keys(fields).length === 0) return hasHiddenState(value) ? notData : fields;
+  return listFieldGetters(Reflect.getPrototypeOf(value)).every((name) => Object.hasOwn(fields, name))
+    ? fields
+    : notData;
+}
+
+/** A getter that only returns a private field, also as TypeScript and esbuild compile it for older targets. */
+const fieldGetterSource = /^[^{]*\{\s*return\s+(?:this\.#[\w$]+|\w*(?:PrivateFieldGet|privateGet)\([^()]*\))[\s;]*\}$/;
+const fieldGettersByPrototype = new WeakMap<object, readonly string[]>();
+
+/**
+ * Lists the own and inherited getters of a prototype that expose a private field. It reads their source, because a call
+ * could load a lazy relation of an ORM, and could not tell state from a cache or a private method.
+ */
+function listFieldGetters(prototype: object | null): readonly string[] {
+  if (prototype === null) return [];
+  let names = fieldGettersByPrototype.get(prototype);
+  if (names === undefined) {
+    const own = Object.entries(Object.getOwnPropertyDescriptors(prototype))
+      .filter(([, member]) => fieldGetterSource.test(String(Reflect.get(member, 'get'))))
+      .map(([name]) => name);
+    const inherited = listFieldGetters(Reflect.getPrototypeOf(prototype));
+    names = [...own, ...inherited.filter((name) => !Object.hasOwn(prototype, name))];
+    fieldGettersByPrototype.set(prototype, names);
+  }
+  return names;
 }
 
 function withoutMethods(value: object): object {
