@@ -125,7 +125,10 @@ export interface Receipt {
 
 /** The result of a confirmed publish, or the `details` of its error. */
 export interface ConfirmReport extends Receipt {
-  /** The nodes that have confirmed. */
+  /**
+   * The nodes that have confirmed. A node does not wait for subscriptions whose `overflow` drops events, so with only
+   * those it confirms an event that may never be handled.
+   */
   readonly confirmed: readonly string[];
   /**
    * Nodes that did not confirm in time, and why. It is empty unless the call rejects. Such a node may still have received

@@ -32,6 +32,8 @@ export class ConfirmWindow {
   /** The unconfirmed events by index, oldest first. */
   readonly #pending = new Map<number, PendingConfirmation>();
   #pendingBytes = 0;
+  /** The index of the event that is being published, and is not yet in `#pending`. Its local handlers may be running. */
+  #publishingIndex = Infinity;
   /** The failed event with the lowest index so far. */
   #failure: { readonly report: ConfirmReport; readonly index: number } | undefined;
   /** When the last confirmation arrived, or the window stopped being empty. */
@@ -54,6 +56,11 @@ export class ConfirmWindow {
     return this.#isOpen() && this.#pending.size === 0;
   }
 
+  /** All events before this one are confirmed. It is valid until `close`. */
+  get firstUnconfirmedIndex(): number {
+    return Math.min(this.published, this.#publishingIndex, this.#failure?.index ?? Infinity, ...this.#pending.keys());
+  }
+
   /** Calls `run` once at the next confirmation, unless an event has failed. It replaces an earlier callback. */
   whenProgress(run: () => void): void {
     this.#onProgress = run;
@@ -65,11 +72,14 @@ export class ConfirmWindow {
     const index = this.published;
     this.published += 1;
     const event = { bytes: 0, isReported: false };
+    const outerIndex = this.#publishingIndex;
+    this.#publishingIndex = Math.min(outerIndex, index);
     const confirmation = this.#deps.publish(value, (receipt, failure) => {
       event.isReported = true;
       this.#pendingBytes -= event.bytes;
       this.#onReport(index, receipt, failure);
     });
+    this.#publishingIndex = outerIndex;
     if (event.isReported || confirmation === undefined) return;
     event.bytes = estimateEventBytes(value);
     this.#pendingBytes += event.bytes;

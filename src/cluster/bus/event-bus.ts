@@ -43,8 +43,8 @@ export interface EventBus extends BusApi {
   /**
    * Publishes the values of a source at the pace of the slowest subscriber, and resolves when all are confirmed as by
    * `publishConfirmed`. An Observable cannot wait, so its values are queued. At the first failure, the source is closed
-   * and the promise rejects. If an event was not confirmed, `details.index` of the error is its position in the source,
-   * and all earlier ones are confirmed.
+   * and the promise rejects. If an event was not confirmed, the signal was aborted or the node has stopped,
+   * `details.index` of the error is the position of the first unconfirmed event in the source.
    */
   publishFrom(topic: string, source: EventSource, options?: PublishFromOptions): Promise<PublishFromReport>;
   /**
@@ -71,8 +71,12 @@ export interface EventBus extends BusApi {
   links(): readonly BusLinkInfo[];
 }
 
-/** A source of events: an iterable that is read, a source that is driven by credit, or an Observable that pushes. */
-export type EventSource = AsyncIterable<unknown> | CreditSource<unknown> | Observable<unknown>;
+/** A source of events: an iterable other than a string, a source that is driven by credit, or an Observable. */
+export type EventSource =
+  | (Iterable<unknown> & object)
+  | AsyncIterable<unknown>
+  | CreditSource<unknown>
+  | Observable<unknown>;
 
 /** The result of `publishFrom`. */
 export interface PublishFromReport {

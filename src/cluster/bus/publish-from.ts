@@ -1,13 +1,13 @@
 /**
  * Implements `bus.publishFrom`, which publishes the values of a source with backpressure, and has each one confirmed.
  * There is *capacity* while the `ConfirmWindow` is not full, and the lanes to other nodes and the subscriptions with
- * `overflow: 'block'` can take another event. An async iterable or a *credit source* (a producer from `fromCredit`, which
+ * `overflow: 'block'` can take another event. An iterable or a *credit source* (a producer from `fromCredit`, which
  * sends only as many values as were requested) is read only then. An Observable cannot be paused, so its values are
  * queued.
  */
 import type { Observable } from 'rxjs';
 import { onAbort } from '../../base/abort-listener.ts';
-import { ClusterError } from '../../base/errors.ts';
+import { ClusterError, withoutCode } from '../../base/errors.ts';
 import type { Unlisten } from '../../base/listeners.ts';
 import { optionError } from '../../base/option-checks.ts';
 import { Pending } from '../../base/pending.ts';
@@ -21,7 +21,7 @@ import { readCredit } from './credit-reader.ts';
 import type { EventSource, PublishFromReport } from './event-bus.ts';
 import { type publishFromOptions, queueLimit } from './method-fields.ts';
 import { estimateEventBytes } from './queue-budget.ts';
-import { closeSource, type Failure, SourceReader } from './source-reader.ts';
+import { closeSource, type Failure, type IterableSource, SourceReader } from './source-reader.ts';
 import { namedPolicyQueueMax } from './subscribe-options.ts';
 import { createUnconfirmedError } from './unconfirmed.ts';
 
@@ -98,8 +98,10 @@ export async function publishFrom(
     fail,
   };
   const feed = isPulled(source) ? createPulledFeed(source, sink, options) : new PushedFeed(source, sink, options);
-  const unlistenStop = target.whenStopped((reason) => fail(new ClusterError('stopped', reason)));
-  const unlistenAbort = options.signal && onAbort(options.signal, fail);
+  const interrupt = ({ code, message, cause }: ClusterError): void =>
+    fail(new ClusterError(code, withoutCode(message), { cause, details: { index: window.firstUnconfirmedIndex } }));
+  const unlistenStop = target.whenStopped((reason) => interrupt(new ClusterError('stopped', reason)));
+  const unlistenAbort = options.signal && onAbort(options.signal, interrupt);
   try {
     feed.start();
     const droppedAtSource = await outcome.promise;
@@ -116,7 +118,7 @@ function openTarget(source: EventSource, createTarget: () => PublishFromTarget):
     return createTarget();
   } catch (error) {
     // This call owns the source, so close it even if the options are invalid.
-    if (isAsyncIterable(source)) void closeSource(source);
+    if (isIterable(source)) void closeSource(source);
     throw error;
   }
 }
@@ -124,7 +126,7 @@ function openTarget(source: EventSource, createTarget: () => PublishFromTarget):
 /** Reads a source that can be paused. */
 function createPulledFeed(source: PulledSource, sink: ValueSink, options: SourceOptions): Feed {
   const { queueMax = 64, waitForSubscribers } = options;
-  return new SourceReader(sink.clock, isAsyncIterable(source) ? source : readCredit(source, queueMax), {
+  return new SourceReader(sink.clock, isIterable(source) ? source : readCredit(source, queueMax), {
     whenReady: () => {
       if (waitForSubscribers && !sink.hasSubscribers()) return new Promise((ready) => sink.whenSubscribed(ready));
       return sink.hasCapacity() ? undefined : new Promise((ready) => sink.whenCapacity(ready));
@@ -256,28 +258,30 @@ class PushedFeed implements Feed {
 /** Estimated size of the waiting values of an Observable at which its queue is full. */
 const sourceQueueBytesMax = 64 * 1024 * 1024;
 
-/** Rejects arrays, which need no backpressure. The error points to the method that takes them. */
+/** Rejects a string too, because nobody means to publish its characters. */
 function checkSource(source: unknown): void {
   if (typeof source === 'object' && source !== null) {
-    if (Symbol.asyncIterator in source) return;
-    if ('subscribe' in source && typeof source.subscribe === 'function') return;
-    if (isCredit(source)) return;
+    if (isIterable(source) || isSubscribable(source) || isCredit(source)) return;
   }
   throw optionError(
     'source',
-    'give an AsyncIterable, an Observable or a source made by fromCredit (publishMany takes arrays)',
+    'give an array or another iterable, an Observable or a source made by fromCredit',
     source,
   );
 }
 
-type PulledSource = AsyncIterable<unknown> | CreditSource<unknown>;
+type PulledSource = IterableSource | CreditSource<unknown>;
 
 function isPulled(source: EventSource): source is PulledSource {
-  return isAsyncIterable(source) || isCredit(source);
+  return isIterable(source) || isCredit(source);
 }
 
-function isAsyncIterable(source: EventSource): source is AsyncIterable<unknown> {
-  return Symbol.asyncIterator in source;
+function isIterable(source: object): source is IterableSource {
+  return Symbol.asyncIterator in source || (Symbol.iterator in source && !isSubscribable(source));
+}
+
+function isSubscribable(source: object): boolean {
+  return 'subscribe' in source && typeof source.subscribe === 'function';
 }
 
 function isCredit(source: object): source is CreditSource<unknown> {

@@ -11,21 +11,25 @@ export interface SourceSink {
   onEnd(failure: Failure | undefined): void;
 }
 
+/** An iterable of either kind. */
+export type IterableSource = AsyncIterable<unknown> | (Iterable<unknown> & object);
+type SourceIterator = AsyncIterator<unknown> | Iterator<unknown>;
+
 /** An error that user code threw; it may be any value. */
 export interface Failure {
   readonly error: unknown;
 }
 
 /**
- * Reads an application's async iterable one value at a time, with backpressure, for `publishFrom` and for responders
+ * Reads an application's iterable one value at a time, with backpressure, for `publishFrom` and for responders
  * that send several responses. The reader owns the source: it listens for the errors of a Node.js stream even before
  * the first read, and closes the source however reading ends.
  */
 export class SourceReader {
   readonly #clock: Clock;
   readonly #sink: SourceSink;
-  readonly #source: AsyncIterable<unknown>;
-  #iterator: AsyncIterator<unknown> | undefined;
+  readonly #source: IterableSource;
+  #iterator: SourceIterator | undefined;
   /**
    * Set by `close`; resolves when the source has closed. A running generator closes only after it has produced its next
    * value.
@@ -35,7 +39,7 @@ export class SourceReader {
   /** Number of values read since the reader last yielded to the event loop. */
   #valuesInTurn = 0;
 
-  constructor(clock: Clock, source: AsyncIterable<unknown>, sink: SourceSink) {
+  constructor(clock: Clock, source: IterableSource, sink: SourceSink) {
     this.#clock = clock;
     this.#source = source;
     this.#sink = sink;
@@ -59,7 +63,7 @@ export class SourceReader {
   async #read(): Promise<void> {
     await Promise.resolve();
     if (this.#isClosed()) return;
-    this.#iterator = this.#source[Symbol.asyncIterator]();
+    this.#iterator = openIterator(this.#source);
     for (;;) {
       for (let wait = this.#sink.whenReady(); wait !== undefined; wait = this.#sink.whenReady()) {
         await wait;
@@ -100,21 +104,22 @@ export class SourceReader {
 }
 
 /** Closes a source that will not be read any further, whether or not reading has started. Its errors are ignored. */
-export function closeSource(
-  source: AsyncIterable<unknown>,
-  iterator?: AsyncIterator<unknown>,
-): Promise<unknown> | undefined {
+export function closeSource(source: IterableSource, iterator?: SourceIterator): Promise<unknown> | undefined {
   try {
     if (isStream(source)) {
       source.on('error', ignore);
       source.destroy();
     } else {
-      return Promise.resolve((iterator ?? source[Symbol.asyncIterator]()).return?.()).catch(ignore);
+      return Promise.resolve((iterator ?? openIterator(source)).return?.()).catch(ignore);
     }
   } catch {
     // Nobody is left to receive an error from closing.
   }
   return undefined;
+}
+
+function openIterator(source: IterableSource): SourceIterator {
+  return Symbol.asyncIterator in source ? source[Symbol.asyncIterator]() : source[Symbol.iterator]();
 }
 
 /** Number of values that are read before yielding to the event loop. */

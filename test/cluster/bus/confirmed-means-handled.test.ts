@@ -111,6 +111,39 @@ for (const node of ['a', 'b']) {
       await Promise.all(waits.map((wait) => assert.rejects(wait, { code: 'cancelled' })));
     });
 
+    it('takes a synchronous iterable, and closes it after a failure', async () => {
+      await subscribe(slowly);
+      const bus = cluster.bus('a');
+      assert.equal((await settle(bus.publishFrom('/t', [1, 2, 3]))).published, 3);
+      assert.deepEqual(got, [1, 2, 3]);
+      const endless = (function* () {
+        for (;;) yield 1;
+      })();
+      await assert.rejects(settle(bus.publishFrom('/nobody', endless)), { code: 'no-responders' });
+      assert.equal(endless.next().done, true);
+    });
+
+    for (const isInHandler of [false, true]) {
+      it(`says where to continue after an abort ${isInHandler ? 'in' : 'outside of'} a handler`, async () => {
+        const abort = new AbortController();
+        await subscribe(({ value }) => {
+          if (value !== 'stuck') return undefined;
+          if (isInHandler) abort.abort();
+          return stuck();
+        });
+        const source = (async function* () {
+          yield* ['first', 'second'];
+          await sleep(cluster.sim, 50);
+          yield* ['stuck', 'later'];
+        })();
+        const publishing = cluster.bus('a').publishFrom('/t', source, { signal: abort.signal });
+        const rejected = assert.rejects(publishing, { code: 'cancelled', details: { index: 2 } });
+        await cluster.sim.runAsync(200);
+        abort.abort();
+        await rejected;
+      });
+    }
+
     for (const options of [{ concurrency: 1 }, {}]) {
       it(`lets a handler with ${JSON.stringify(options)} confirm events for its own subscription`, async () => {
         const subscription = await subscribe(async ({ value }) => {

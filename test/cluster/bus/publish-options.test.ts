@@ -86,7 +86,8 @@ describe('bus/publish-options', () => {
       [bus.publishConfirmed('/t', 1, given(null)), /the options of publishConfirmed: .* not null/],
       [bus.publishConfirmed('/t', 1, given({ level: 'delivered', timeut: 1 })), /takes no option timeut/],
       [bus.publishConfirmed(given(5), 1, { level: 'delivered' }), /a topic must be a string/],
-      [bus.publishFrom('/t', given([1])), /source: give an AsyncIterable, an Observable .* not an array/],
+      // @ts-expect-error A string is iterable, but no source.
+      [bus.publishFrom('/t', 'abc'), /source: give an array or another iterable, .* not 'abc'/],
       [bus.publishFrom('/t', given(null)), /source: give .* not null/],
       [bus.publishFrom('/t', oneValue(), given({ over: 1 })), /publishFrom takes no option over/],
       [bus.publishFrom('/t', of(1), given({ overflow: 'x' })), /overflow: give .*drop-oldest.* not 'x'/],
