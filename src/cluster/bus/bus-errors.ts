@@ -1,10 +1,11 @@
 import type { EventBus } from './event-bus.ts';
-import type { ClusterError } from '../../base/errors.ts';
+import { type ClusterError, isError } from '../../base/errors.ts';
 import type { Logger } from '../../base/logger.ts';
 import { thrownToFields } from '../../base/handler-bugs.ts';
 import type { BusFaultKind } from './api.ts';
 import type { Counter, Metrics } from '../../io/metrics/api.ts';
 import { busMetrics } from './bus-metrics.ts';
+import { refusedEventKey } from './event-conversion.ts';
 
 /** Logs and counts the errors of a bus that no caller can catch, such as an error in a handler. */
 export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, metrics: Metrics): void {
@@ -20,6 +21,8 @@ export function logBusErrors(bus: Pick<EventBus, 'onFault'>, logger: Logger, met
 
 /** The log message for a refused event. Its handler may never have run, so the advice to catch the error would be wrong. */
 function findRefusalMessage(error: ClusterError): string | undefined {
+  // The error of a definition from another copy of this package is the cause.
+  if ([error, error.cause].some((one) => isError(one) && refusedEventKey in one)) return messages.decode;
   if (error.code !== 'unauthorized' || error.node !== undefined) return undefined;
   return 'an event was refused as unauthorized: check its sender, and the guards and middleware of its handler';
 }

@@ -23,6 +23,7 @@ import {
   type EventConversion,
   invalidEventKey,
   receiverKey,
+  refusedEventKey,
   type ReceiverVersion,
   type RefusedEvent,
   versionHeader,
@@ -223,6 +224,14 @@ function createMethods(declared: DeclaredEvent, schema: StandardSchema): object 
       throw error;
     }
   };
+  const toReceived = (value: unknown): unknown => {
+    try {
+      return decode(value);
+    } catch (error) {
+      if (error instanceof ClusterError) Reflect.defineProperty(error, refusedEventKey, {});
+      throw error;
+    }
+  };
   // Turns `where` into a pattern, and returns it with the other options and the function that validates each event.
   const toSubscription = (options: Where<string> = {}): [pattern: string, rest: object, convert: EventConversion] => {
     const { where = {}, ...rest } = options;
@@ -230,7 +239,7 @@ function createMethods(declared: DeclaredEvent, schema: StandardSchema): object 
     const pattern = topic.replaceAll(placeholder, (all, name: string) =>
       Object.hasOwn(where, name) ? toSegment(where, name) : all,
     );
-    return [pattern, { ...rest, [receiverKey]: receiver }, (event) => toDefined(event, decode(event.value), where)];
+    return [pattern, { ...rest, [receiverKey]: receiver }, (event) => toDefined(event, toReceived(event.value), where)];
   };
   const toStreamOptions = (options?: Where<string>): object => {
     const [pattern, rest, convert] = toSubscription(options);

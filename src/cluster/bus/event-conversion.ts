@@ -36,6 +36,9 @@ export interface RefusedEvent {
  */
 export const invalidEventKey: unique symbol = Symbol.for('scalebus.invalidEvent');
 
+/** The property that marks the error of a received event that fails the schema, so that the log does not blame the handler. */
+export const refusedEventKey: unique symbol = Symbol.for('scalebus.refusedEvent');
+
 /** The header of a typed event that has a version. Its value is the version, a space, and the `pattern` of the event. */
 export const versionHeader = 'scalebus-version';
 

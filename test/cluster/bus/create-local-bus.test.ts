@@ -1,5 +1,7 @@
 import assert from 'node:assert/strict';
+import { z } from 'zod';
 import { createLocalBus } from '../../../src/cluster/bus/create-local-bus.ts';
+import { defineEvent } from '../../../src/cluster/bus/define-event.ts';
 import { Simulator } from '../../../src/testing/simulator.ts';
 
 describe('a bus without a node', () => {
@@ -28,6 +30,20 @@ describe('a bus without a node', () => {
     bus.publish('/open', 1);
     assert.match(lines.join(), /^an event handler threw/);
     assert.throws(() => bus.publish('/secret', 1), { code: 'unauthorized' });
+  });
+
+  it('blames the schema for a value that it refuses, and the handler for one that it publishes', () => {
+    const lines: string[] = [];
+    const logger = { error: (text: string) => lines.push(text), info: () => undefined, debug: () => undefined };
+    const bus = createLocalBus({ logger });
+    const paid = defineEvent('/paid', z.number().positive());
+    paid.subscribe(bus, () => paid.publish(bus, {}, -1));
+    bus.publish('/paid', 'five');
+    bus.publish('/paid', 5);
+    assert.deepEqual(
+      lines.map((line) => line.split(':')[0]),
+      ['a subscription refused the value of an event', 'an event handler threw'],
+    );
   });
 
   it('takes hooks that are methods of a class', () => {
