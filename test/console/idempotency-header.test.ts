@@ -31,7 +31,8 @@ describe('the header Idempotency-Key', () => {
   it('makes a call once for each login, and refuses another input', async () => {
     const pay = (user?: string) => post('services/till/pay', { cents: 5 }, user);
     assert.deepEqual([await pay(), await pay(), await pay('shop')], [1, 1, 2]);
-    assert.equal(await refusalOf('services/till/pay', { cents: 6 }), 'reused');
+    const { error } = await post('services/till/pay', { cents: 6 });
+    assert.deepEqual([error.details.idempotency, error.ran, runs], ['reused', false, 2]);
   });
 
   for (const [name, user] of [

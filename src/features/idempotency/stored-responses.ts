@@ -7,7 +7,7 @@ import { userHeader, viaHeader } from '../../cluster/access/system-names.ts';
 import type { Contexts } from '../../cluster/rpc/context-types.ts';
 import { metaHeader, readMeta } from '../../cluster/rpc/context-meta.ts';
 import type { KeyedCall } from '../../cluster/rpc/idempotency-key.ts';
-import { isNotExecuted } from '../../cluster/rpc/not-executed.ts';
+import { isNotExecuted, notExecuted } from '../../cluster/rpc/not-executed.ts';
 import { findMarksAtServer } from '../../cluster/rpc/server-errors.ts';
 import { isPlainDataSchema } from '../../cluster/rpc/plain-data.ts';
 import { onAbort, unlessAborted } from '../../base/abort-listener.ts';
@@ -230,7 +230,9 @@ export class StoredResponses {
       throw kind === 'declared' ? error : markReplayed(error);
     }
     const [code, message] = replayErrors[kind];
-    throw new ClusterError(code, message, { details: { idempotency: kind } });
+    const error = new ClusterError(code, message, { details: { idempotency: kind } });
+    // The other two kinds report on an earlier attempt of this same request, whose handler was entered.
+    throw kind === 'reused' || kind === 'full' ? notExecuted(error) : error;
   }
 
   /**

@@ -110,7 +110,7 @@ describe('a call with an idempotency key', () => {
   it('is rejected with a different input', async () => {
     await start();
     assert.deepEqual([await pay('a', {}, 'pay', { x: 1, y: 2 }), await pay('b', {}, 'pay', { y: 2, x: 1 })], [1, 1]);
-    await assert.rejects(pay('b'), { code: 'invalid-value', details: { idempotency: 'reused' } });
+    await assert.rejects(pay('b'), { code: 'invalid-value', ran: false, details: { idempotency: 'reused' } });
     const values = [
       1,
       '1',
