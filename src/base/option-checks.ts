@@ -77,6 +77,9 @@ export function describeGiven(value: unknown): string {
   if (typeof value === 'function') return 'a function';
   if (Array.isArray(value)) return 'an array';
   if (typeof value !== 'object' || value === null) return String(value);
+  if (Object.prototype.toString.call(value) === '[object Date]' && Number.isNaN(Number(value))) {
+    return 'an invalid Date';
+  }
   const tag: unknown = Reflect.get(value, Symbol.toStringTag);
   if (tag === 'Temporal.Duration') return `the Temporal.Duration ${JSON.stringify(value)}`;
   return typeof tag === 'string' && tag.startsWith('Temporal.') ? `a ${tag}` : 'an object';

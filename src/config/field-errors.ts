@@ -13,7 +13,7 @@ import {
   type ReadContext,
   findShortName,
 } from './field.ts';
-import { durationToText, sizeToText } from './units.ts';
+import { durationToText, hasCalendarUnits, sizeToText } from './units.ts';
 
 /** Formats a field path, such as `retry.backoff` or `logins[0].kind`. */
 export function pathToText(path: FieldPath): string {
@@ -36,7 +36,20 @@ export function recordError(
 
 /** Records an error that says what the field expects and what was given. */
 export function recordExpectedError(field: Field, context: ReadContext, about: FieldError['about']): undefined {
-  return recordError(context, `give ${expectedOf(field)}, not ${describeValue(field, context)}`, about);
+  const advice = `give ${expectedOf(field)}, not ${describeValue(field, context)}`;
+  const hint = findDurationHint(field, context);
+  return recordError(context, hint === undefined ? advice : `${advice}; ${hint}`, about);
+}
+
+/** Explains why a value that a program means as a duration is refused. */
+function findDurationHint(field: Field, context: ReadContext): string | undefined {
+  const form = formOf(field);
+  if (form.kind === 'either') return form.choices.map((choice) => findDurationHint(choice, context)).find(Boolean);
+  const { value, needsUnit, declaredName = '', options } = context;
+  if (form.kind !== 'duration' || (options.from ?? 'code') !== 'code') return undefined;
+  if (hasCalendarUnits(value)) return 'months and years have no fixed length, so use days';
+  const lacksUnit = typeof value === 'number' && needsUnit === true && form.bare === undefined;
+  return lacksUnit && /Ms(?:Max)?$/.test(declaredName) ? `for milliseconds, use ${declaredName}` : undefined;
 }
 
 function describeValue(field: Field, { value, asWritten: typed, options }: ReadContext): string {

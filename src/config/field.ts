@@ -296,6 +296,8 @@ export interface ReadContext {
   readonly errors: FieldError[];
   /** The value was given under the name without `Ms`, so it must have a unit. */
   readonly needsUnit?: boolean;
+  /** The name under which the field is declared, such as `timeoutMs` if the value was given as `timeout`. */
+  readonly declaredName?: string;
 }
 
 /** Returns the form of a field as users write it, before any conversion. */

@@ -163,7 +163,11 @@ function readGroup(field: Field, shape: Shape, context: ReadContext, tag?: strin
       if (options.allowsUnknown !== true) faults.push(unknownFieldError(shape, key, context));
       continue;
     }
-    const part = { ...stepInto({ ...context, value }, key), needsUnit: spelling.needsUnit };
+    const part = {
+      ...stepInto({ ...context, value }, key),
+      needsUnit: spelling.needsUnit,
+      declaredName: spelling.name,
+    };
     if (part.value === undefined || (part.value === null && isNullAbsent(spelling.field, options))) continue;
     const earlierKey = keyByFieldName.get(spelling.name);
     keyByFieldName.set(spelling.name, key);

@@ -74,8 +74,13 @@ const parsedDurations = new Map<string, number>();
 const parsedDurationsMax = 256;
 const cachedLengthMax = 12;
 
+/** True for a `Temporal.Duration` with months or years. */
+export function hasCalendarUnits(value: unknown): boolean {
+  return isTemporalDuration(value) && (value.years !== 0 || value.months !== 0);
+}
+
 function findFixedLengthMs(duration: TemporalDuration): number | undefined {
-  if (duration.years !== 0 || duration.months !== 0 || duration.sign < 0) return undefined;
+  if (hasCalendarUnits(duration) || duration.sign < 0) return undefined;
   const hours = (duration.weeks * 7 + duration.days) * 24 + duration.hours;
   const seconds = (hours * 60 + duration.minutes) * 60 + duration.seconds;
   return seconds * 1000 + duration.milliseconds + duration.microseconds / 1e3 + duration.nanoseconds / 1e6;

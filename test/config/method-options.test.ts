@@ -74,6 +74,24 @@ describe('the options of a method', () => {
     assert.throws(() => readOptions({ timeout: '1s', timeoutMs: 5 }), /give only one of them/);
   });
 
+  it('say why a number, a month or an invalid Date is refused', () => {
+    const late = methodOptions({
+      lateMsMax: duration(),
+      graceMs: duration({ max: 5 }),
+      keep: either([duration(), boolean()]),
+    });
+    assert.throws(() => declared.read('work', { timeout: 100 }), /not 100; for milliseconds, use timeoutMs$/);
+    assert.throws(() => late.read('work', { lateMax: 100 }), /not 100; for milliseconds, use lateMsMax$/);
+    assert.throws(() => late.read('work', { graceMs: 100 }), /not 100$/);
+    for (const iso of ['P1M', 'P1Y']) {
+      const timeout = Temporal.Duration.from(iso);
+      assert.throws(() => readOptions({ timeout }), /; months and years have no fixed length, so use days$/);
+      assert.throws(() => late.read('work', { keep: timeout }), /no fixed length/);
+    }
+    assert.throws(() => readOptions({ timeout: Temporal.Duration.from('-PT1S') }), /"-PT1S"$/);
+    assert.throws(() => readOptions({ at: new Date(Number.NaN) }), /not an invalid Date$/);
+  });
+
   it('take a time in each form, but none without an offset', () => {
     const instant = Temporal.Instant.from('2027-01-31T08:00Z');
     const ms = instant.epochMilliseconds;
