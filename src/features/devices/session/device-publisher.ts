@@ -363,6 +363,8 @@ export class DevicePublisher {
     const { bus, counters } = this.#deps;
     const receipt = await bus.publishConfirmed(topic, value, { level, timeoutMs, key, headers }).catch(recoverReport);
     counters.published += 1;
+    // A value that cannot be encoded also counts as dropped, but it would fail again.
+    if (receipt.unsendable !== undefined) throw new ClusterError(receipt.unsendable.code, receipt.unsendable.message);
     // `missing` lists the subscribers that did not confirm. `isFinal` means that a retry would fail for them too.
     if (receipt.dropped > 0 || receipt.missing.some(({ isFinal }) => isFinal !== true)) {
       return this.#deps.refuse(session, topic, 'retry', unconfirmedMessage);

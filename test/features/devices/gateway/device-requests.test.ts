@@ -168,6 +168,23 @@ describe('the acknowledgements that a protocol sends over MQTT', () => {
   });
 });
 
+describe('a decoded value that cannot be sent to another node', () => {
+  for (const acknowledge of ['delivered', 'handled'] as const) {
+    it(`is refused for good at the level ${acknowledge}, so that later messages pass`, async () => {
+      const site = await Site.open('b');
+      const protocol = defineDeviceProtocol({
+        ...lines,
+        decode: (_, { text }) => ({ device: 'd', properties: { text: text === 'bad' ? /a/ : text } }),
+      });
+      const listener = await site.listen({ listen: 'tcp://b:7000', protocol, acknowledge }, 'b');
+      await (await site.dial('b:7000')).say('bad\ngood\n');
+      await site.pass(1000);
+      assert.deepEqual(site.reports, ['d {"text":"good"}']);
+      assert.match(listener.stats().lastRefused?.why ?? '', /invalid-value.*RegExp/);
+    });
+  }
+});
+
 describe('an asynchronous decode', () => {
   it('keeps the order of frames, can log in, and refuses only the frame for which it throws', async () => {
     const site = await Site.open();
