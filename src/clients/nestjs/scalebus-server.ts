@@ -8,7 +8,7 @@ import { waitMaxMs } from '../../base/limits.ts';
 import { Listeners } from '../../base/listeners.ts';
 import { waitUntil } from '../../base/time/waiting.ts';
 import type { Given, Resolved } from '../../config/field.ts';
-import { choice, count, duration, text } from '../../config/kinds.ts';
+import { choice, count, duration, either, text } from '../../config/kinds.ts';
 import { methodOptions } from '../../config/method-options.ts';
 import type { ClusterNode } from '../../node/cluster-node.ts';
 import type { BusEvent, SubscribeOptions } from '../../cluster/bus/api.ts';
@@ -25,7 +25,11 @@ const serverOptions = methodOptions({
    * can overtake them. The TCP transport of NestJS starts each handler when its event arrives. The default does the
    * same for any ordinary burst, and still bounds the memory of handlers that hang.
    */
-  concurrency: count({ defaultValue: 100_000, aliases: ['concurrencyMax'] }),
+  concurrency: either([count(), choice([Number.POSITIVE_INFINITY])], {
+    defaultValue: 100_000,
+    aliases: ['concurrencyMax'],
+    expected: 'an integer of at least 1',
+  }),
   /**
    * Maximum number of events that wait for the handler of one pattern, from 1 to 10,000,000. Beyond it, the oldest are
    * dropped and the node logs a warning.

@@ -277,6 +277,13 @@ describe('the NestJS transport', () => {
     assert.deepEqual(orders.seen.slice(255), [255, 298, 299]);
   });
 
+  it('takes Infinity for no limit on the concurrency', async () => {
+    const orders = (await serve('one', { concurrencyMax: Infinity })).get(Orders);
+    await cluster.settle(lastValueFrom(client.emit('order created', 7)));
+    await cluster.pass(100);
+    assert.deepEqual(orders.seen, [7]);
+  });
+
   it('shares events in a group', async () => {
     const apps = [await serve('one', { group: 'billing' }), await serve('two', { group: 'billing' })];
     for (let order = 0; order < 40; order += 1) await all(client.emit('order created', order));
