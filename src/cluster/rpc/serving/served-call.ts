@@ -595,7 +595,7 @@ function intercepted(
 /** Says whether a result comes later: a promise, another object with `then`, or an Observable. */
 function isPending(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return false;
-  return value instanceof Promise || isThenable(value) || isObservable(value);
+  return value instanceof Promise || isThenable(value) || ('subscribe' in value && isObservable(value));
 }
 
 /**
