@@ -188,6 +188,7 @@ export class BusCore implements EventBus {
     });
     this.#subscriberHost = {
       clock: deps.clock,
+      self: deps.self.name,
       budget: new QueueBudget(deps.heapLimitBytes ?? readHeapLimit()),
       tracing: undefined,
       dropped: createDroppedCounter(deps.metrics),

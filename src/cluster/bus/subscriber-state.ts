@@ -1,5 +1,5 @@
 import type { BoundedQueue } from '../../base/collections/bounded-queue.ts';
-import type { MonotonicMs } from '../../base/clock.ts';
+import type { Clock, MonotonicMs } from '../../base/clock.ts';
 import type { ClusterError } from '../../base/errors.ts';
 import type { AsyncContext } from '../../io/nodejs/async-context.ts';
 import type { HandlerRun } from '../../io/nodejs/running-handlers.ts';
@@ -48,9 +48,14 @@ export class SubscriberState {
   /**
    * Number of further handlers to run with `enterHandler`, which is too slow for every event. A deadlock needs all slots,
    * so with the default concurrency nearly every handler must publish to its own subscription, and the first ones show
-   * that. The number is infinite once one has, and with a lower concurrency.
+   * that. The number is infinite once one has. Below zero, it counts the handlers until the clock is read again.
    */
-  trackedRunsLeft = 512;
+  trackedRunsLeft = trackedRunsMax;
+  /**
+   * When `trackedRunsLeft` was last renewed. Set only with a lower concurrency than the default, where any handler may
+   * cause a deadlock. Such a subscription tracks all its handlers, unless it runs more than `trackedRunsMax` a second.
+   */
+  trackedSince: MonotonicMs | undefined;
   /** Number of handlers in progress. */
   running = 0;
   /**
@@ -68,7 +73,29 @@ export class SubscriberState {
   warnedAt: MonotonicMs | undefined;
   capacityWaiters: (() => void)[] | undefined;
   idleWaiters: (() => void)[] | undefined;
+
+  /** Decides whether the next handler is tracked, and counts it. */
+  takeTrackedRun(clock: Pick<Clock, 'now'>): boolean {
+    if (this.trackedRunsLeft > 0) {
+      this.trackedRunsLeft -= 1;
+      return true;
+    }
+    if (this.trackedSince === undefined) return false;
+    if (this.trackedRunsLeft < 0) {
+      this.trackedRunsLeft += 1;
+      return false;
+    }
+    const now = clock.now();
+    const isDue = now - this.trackedSince >= 1000;
+    if (isDue) this.trackedSince = now;
+    this.trackedRunsLeft = isDue ? trackedRunsMax - 1 : 1 - runsPerReading;
+    return isDue;
+  }
 }
+
+const trackedRunsMax = 512;
+/** Number of untracked handlers that share one reading of the clock. */
+const runsPerReading = 16;
 
 /** The callbacks for when the promise of a handler settles. */
 export interface SettleCallbacks {

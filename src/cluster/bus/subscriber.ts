@@ -40,6 +40,8 @@ import { toUnsendable } from './unconfirmed.ts';
 export interface SubscriberHost {
   readonly clock: Clock;
   readonly budget: QueueBudget;
+  /** The name of this node, which is the `source` of its own events. */
+  readonly self?: string;
   tracing?: Tracing | undefined;
   /** Reports an error that no caller can catch. MUST NOT throw. */
   onFault(fault: BusFault): void;
@@ -93,7 +95,7 @@ export class Subscriber implements SubscriptionStats {
     if (setup.onEnd !== undefined) this.state.onEnd = setup.onEnd;
     if (setup.meter !== undefined) this.state.meter = setup.meter;
     const { concurrency, isBuiltIn } = setup.options;
-    if (concurrency < defaultConcurrency && isBuiltIn !== true) this.state.trackedRunsLeft = Infinity;
+    if (concurrency < defaultConcurrency && isBuiltIn !== true) this.state.trackedSince = host.clock.now();
   }
 
   get filter(): SubscriptionFilter {
@@ -250,7 +252,7 @@ export class Subscriber implements SubscriptionStats {
       this.offer(event, previousPriority, tier);
       return true;
     }
-    if (this.#wouldWaitForItself()) {
+    if (this.#wouldWaitForItself(event)) {
       const isAccepted = this.offer(event, previousPriority, tier);
       if (!isAccepted) done.addDrop();
       return isAccepted;
@@ -265,9 +267,14 @@ export class Subscriber implements SubscriptionStats {
   }
 
   /** True if a handler of this subscription publishes the event, and the event may need the slot of that handler. */
-  #wouldWaitForItself(): boolean {
+  #wouldWaitForItself(event: SharedEvent): boolean {
     const state = this.#state;
-    if (state === undefined || state.running === 0 || !isInsideHandlerOf(this)) return false;
+    if (state === undefined || state.running === 0) return false;
+    if (!isInsideHandlerOf(this)) {
+      // The publisher may be a handler that is not tracked, so track all further ones.
+      if (state.trackedSince !== undefined && event.source === this.#host.self) state.trackedRunsLeft = Infinity;
+      return false;
+    }
     state.trackedRunsLeft = Infinity;
     return state.running >= this.options.concurrency || this.queued > 0;
   }
@@ -441,9 +448,8 @@ export class Subscriber implements SubscriptionStats {
   }
 
   #track(state: SubscriberState, isAwaited: boolean): HandlerRun | undefined {
-    if (state.trackedRunsLeft === 0) return undefined;
-    state.trackedRunsLeft -= 1;
-    return this.options.isBuiltIn === true ? undefined : enterHandler(this, isAwaited);
+    const isTracked = state.takeTrackedRun(this.#host.clock) && this.options.isBuiltIn !== true;
+    return isTracked ? enterHandler(this, isAwaited) : undefined;
   }
 
   #runTracedOrAwaited(event: BusEvent, isAwaited: boolean): unknown {

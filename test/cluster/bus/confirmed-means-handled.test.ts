@@ -156,6 +156,41 @@ for (const node of ['a', 'b']) {
       });
     }
 
+    for (const [concurrency, burst] of [
+      [1, 0],
+      [1, 5000],
+      [8, 5000],
+    ] as const) {
+      it(`lets a late one of ${concurrency} handlers confirm its own event after a burst of ${burst}`, async () => {
+        const subscription = await subscribe(
+          async ({ value }) => {
+            if (value !== 'fast') await sleep(cluster.sim, 5);
+            if (value === 'late') await cluster.bus(node).publishConfirmed('/t', 'own');
+          },
+          { concurrency },
+        );
+        for (let sent = 0; sent < burst; sent += 1) cluster.bus('a').publish('/t', 'fast');
+        await cluster.sim.runAsync(1500);
+        for (let sent = 0; sent < 300; sent += 1) cluster.bus('a').publish('/t', 'slow');
+        for (let sent = 0; sent < concurrency; sent += 1) cluster.bus('a').publish('/t', 'late');
+        await cluster.sim.runAsync(2000);
+        assert.deepEqual([subscription.stats.handled, subscription.stats.failed], [burst + 300 + 2 * concurrency, 0]);
+      });
+    }
+
+    it('ends the first wait of an untracked handler for itself at the deadline, and prevents further ones', async () => {
+      const subscription = await subscribe(
+        async ({ value }) => {
+          await Promise.resolve();
+          if (value === 'late') await cluster.bus(node).publishConfirmed('/t', 'own', { timeout: '100ms' });
+        },
+        { concurrency: 1 },
+      );
+      for (let sent = 0; sent < 1005; sent += 1) cluster.bus('a').publish('/t', sent < 1000 ? 'fast' : 'late');
+      await cluster.sim.runAsync(500);
+      assert.deepEqual([subscription.stats.handled, subscription.stats.failed], [1009, 1]);
+    });
+
     it('reads a source at the pace of the slowest subscriber, however small its queue', async () => {
       let [made, aheadMax] = [0, 0];
       await subscribe(() => undefined);
