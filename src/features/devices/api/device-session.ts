@@ -54,8 +54,9 @@ export interface DeviceSession extends AsyncDisposable {
   readonly closed: Promise<DeviceSessionEnd>;
   /**
    * Publishes the values of properties, in the order of the calls, and retries through a failover. Resolves when they are
-   * as safe as an acknowledged MQTT report, so acknowledge them to the device then. Rejects with `invalid-value` if they
-   * can never be accepted, with `overloaded` if 10,000 messages wait, and with `unavailable` if the session ends first.
+   * as safe as an acknowledged MQTT report, and earlier calls have settled, so acknowledge them then.
+   * Rejects with `invalid-value` if they can never be accepted, with `overloaded` if 10,000 messages wait, and with
+   * `unavailable` if the session ends first.
    */
   report(properties: Readonly<Record<string, unknown>>, options?: DeviceReportOptions): Promise<void>;
   /** Like `report`, for an event. */
@@ -119,8 +120,8 @@ export const eventOptions = methodOptions({
   /** When it was measured or has happened. @defaultValue now */
   time: time(),
   /**
-   * The id that the device has given the message. Streams, rules and bridges take a message with the same id and content
-   * only once, also from a later session.
+   * The id that the device has given the message, and gives no other. Streams, rules and bridges take a message with the
+   * same id and content only once, also from a later session. Other subscribers get each repeat.
    */
   id: text(),
   /** Ends the wait. The message may still be published. */

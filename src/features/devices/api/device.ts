@@ -13,6 +13,7 @@ import type { Address } from '../../../base/address.ts';
 import type { PeerCertificate } from '../../../io/transport/connections.ts';
 import type { LoginPass } from './login-pass.ts';
 import type { DeviceServiceResponse, DeviceServiceRequest } from './service-requests.ts';
+import type { ReportOrder } from './machine/report-order.ts';
 
 /**
  * A listener for one device transport: MQTT, TCP, HTTP, CoAP. It gets `Connections` instead of opening sockets, so that
@@ -50,6 +51,22 @@ export interface NetworkComponent {
 export interface ResumableClient {
   /** Calls `resume` of the client's inbox. */
   resumeDevice(origin: DeviceOrigin): void;
+}
+
+/** @internal What a report or event keeps when it is repeated. */
+export interface MessageStamp {
+  /** The id by which streams, rules and bridges drop a repeat. */
+  readonly id?: string;
+  readonly timeMs: number;
+  /** The position among the messages of its device, which decides which values are the latest. */
+  readonly order: ReportOrder | undefined;
+}
+
+/** @internal Shared by all attempts at a message that this node retries itself. */
+export interface MessageAttempts {
+  readonly hasOneItem: boolean;
+  /** The stamps of its reports and events, by their content. */
+  stamps?: Map<string, MessageStamp>;
 }
 
 /** Shared by the messages of one connection whose client resends in order. */
@@ -325,6 +342,8 @@ export interface TransportMessage {
   readonly decoded?: Decoded | undefined;
   /** @internal Set if the client resends this message and all later ones unless it is acknowledged, as in MQTT. */
   readonly resends?: ResendState | undefined;
+  /** @internal Set if this node delivers the message again after the outcome `retry`. */
+  readonly attempts?: MessageAttempts | undefined;
   /**
    * True if the message is decoded only to find its device, and will be decoded again. A protocol MUST NOT treat that
    * second decoding as a duplicate.

@@ -11,19 +11,20 @@
 import { eventTopic, reportTopic } from '../api/device-topic.ts';
 import type { Clock } from '../../../base/clock.ts';
 import { ClusterError } from '../../../base/errors.ts';
+import type { Random } from '../../../base/random.ts';
 import type { BusApi, ConfirmLevel, Receipt } from '../../../cluster/bus/api.ts';
 import type { Latency } from '../../../io/metrics/latency.ts';
 import type { DurablePublisher, KeepOptions, KeepOutcome } from '../../../state/sinks/api.ts';
-import type { DeviceMessage, DeviceRef, MessageOutcome } from '../api/device.ts';
+import type { DeviceMessage, DeviceRef, MessageOutcome, MessageStamp } from '../api/device.ts';
 import type { ValidatedReport } from '../api.ts';
-import { orderHeader, orderToHeader, type ReportOrder, skewMsMax } from '../api/machine/report-order.ts';
+import { orderHeader, orderToHeader, skewMsMax } from '../api/machine/report-order.ts';
 import type { RolloutHooks } from '../api/message-hold.ts';
 import type { Products } from '../api/node-products.ts';
 import type { Product } from '../api/product.ts';
 import { goodValues } from '../directory/good-values.ts';
 import { findEpochMs } from '../../../base/time/epoch.ts';
 import { type ArrivalDeps, ArrivalTimes } from './arrival-times.ts';
-import { findReportId } from './report-ids.ts';
+import { type Arrival, MessageStamps } from './message-stamps.ts';
 import type { GatewayCounters } from './gateway-counters.ts';
 import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
 import { withoutSystemHeaders } from '../../../cluster/access/system-names.ts';
@@ -41,6 +42,7 @@ type Sender = Pick<Session, 'device' | 'client'>;
 
 export interface PublisherDeps extends ArrivalDeps {
   readonly clock: Clock;
+  readonly random: Random;
   readonly bus: BusApi;
   readonly durablePublisher?: DurablePublisher | undefined;
   /**
@@ -67,9 +69,8 @@ export type PublishedMessage = DeviceMessage & { readonly kind: 'report' | 'even
 
 interface TimedMessage {
   readonly decoded: PublishedMessage;
-  readonly timeMs: number;
-  /** The position of the message among those of its device, which decides which values are the latest. */
-  readonly order: ReportOrder | undefined;
+  readonly topic: string;
+  readonly stamp: MessageStamp;
   /**
    * The properties to store as the device's latest values. Undefined for an event, or if the gateway has no state for
    * the device.
@@ -79,6 +80,7 @@ interface TimedMessage {
 
 /** A device message in the form in which it is published on the bus. */
 interface BusMessage {
+  readonly id: string | undefined;
   readonly topic: string;
   readonly value: unknown;
   readonly key: string;
@@ -125,12 +127,14 @@ export class DevicePublisher {
   readonly #acknowledge: AcknowledgeOptions;
   readonly #durableOptions: KeepOptions;
   readonly #arrivals: ArrivalTimes;
+  readonly #stamps: MessageStamps;
   readonly #localTimes = new LocalTimes();
 
   constructor(deps: PublisherDeps, acknowledge: AcknowledgeOptions) {
     this.#deps = deps;
     this.#acknowledge = acknowledge;
     this.#arrivals = new ArrivalTimes(deps);
+    this.#stamps = new MessageStamps({ ...deps, arrive: (decoded, state) => this.#arrive(decoded, state) });
     const { level, timeoutMs } = acknowledge;
     // Wait at least as long as a failover takes, so that the death of a sink's node does not fail the message.
     this.#durableOptions = level === 'accepted' ? {} : { level, timeoutMs: Math.max(timeoutMs, failoverMs) };
@@ -169,7 +173,7 @@ export class DevicePublisher {
     decoded: PublishedMessage,
     message: Envelope,
   ): MessageOutcome | Promise<MessageOutcome> {
-    const timed = this.#toTimed(session.device, deviceState, decoded);
+    const timed = this.#toTimed(deviceState, decoded, message);
     if (message.qos > 0) return this.#publishAcknowledged(session, deviceState, timed, message);
     const event = toBusMessage(session, deviceState, timed, message);
     const outcome = this.#queueBehindLingering(session, event, decoded, message) ?? this.#publishPlain(session, event);
@@ -178,13 +182,26 @@ export class DevicePublisher {
     return outcome;
   }
 
-  #toTimed(device: DeviceRef, deviceState: ReportingDevice | undefined, decoded: PublishedMessage): TimedMessage {
+  #toTimed(deviceState: ReportingDevice | undefined, decoded: PublishedMessage, message: Envelope): TimedMessage {
+    const { clock, durablePublisher } = this.#deps;
+    const isReport = decoded.kind === 'report';
+    const topic = isReport
+      ? (deviceState?.reportTopic ?? reportTopic(decoded.device))
+      : eventTopic(decoded.device, decoded.event);
+    // It takes time to tell the reports of a frame apart, and only sinks need that: no later frame passes a failed one.
+    const ignoresAttempts =
+      message.attempts?.hasOneItem === false &&
+      durablePublisher?.isNeeded(topic, isReport ? deviceState : undefined) !== true;
+    const stamp = this.#stamps.stamp(decoded, deviceState, message, ignoresAttempts ? undefined : message.attempts);
+    const report = deviceState && isReport ? toLatestValues(decoded, stamp, clock.wallMs()) : undefined;
+    return { decoded, topic, stamp, report };
+  }
+
+  #arrive({ device, timeMs: timestamp }: PublishedMessage, deviceState: ReportingDevice | undefined): Arrival {
     const nowMs = this.#deps.clock.wallMs();
-    const deviceMs = this.#findDeviceTime(device, decoded.timeMs, nowMs);
+    const deviceMs = this.#findDeviceTime(device, timestamp, nowMs);
     const timeMs = deviceMs ?? this.#arrivals.nextTime(device, deviceState?.orderKey ?? orderKeyOf(device), nowMs);
-    const order = deviceState?.attached.nextOrder(deviceMs);
-    const report = deviceState && decoded.kind === 'report' ? toLatestValues(decoded, timeMs, order, nowMs) : undefined;
-    return { decoded, timeMs, order, report };
+    return { timeMs, order: deviceState?.attached.nextOrder(deviceMs) };
   }
 
   #publishAcknowledged(
@@ -274,14 +291,13 @@ export class DevicePublisher {
 
   /** Publishes through the durable publisher. Returns `undefined` if no sink waits for the event. */
   #publishDurably(
-    { topic, value, key, headers }: BusMessage,
+    { id, topic, value, key, headers }: BusMessage,
     { memo, lingers }: Pick<KeepOptions, 'memo' | 'lingers'>,
     decoded: PublishedMessage,
     message: Envelope,
   ): Promise<KeepOutcome> | undefined {
     const { durablePublisher } = this.#deps;
     if (durablePublisher?.isNeeded(topic, memo) !== true) return undefined;
-    const id = findReportId(message, decoded);
     // `memo` caches the subscribers of the topic, and also makes the bus skip its validation of key and headers. That
     // is safe for our own headers, which are short, and for the key, which is part of the valid topic. Headers from the
     // device must be validated, so omit `memo` if there are any.
@@ -381,8 +397,7 @@ export class DevicePublisher {
 
 function toLatestValues(
   decoded: PublishedMessage & { kind: 'report' },
-  timeMs: number,
-  order: ReportOrder | undefined,
+  { timeMs, order }: MessageStamp,
   nowMs: number,
 ): ValidatedReport {
   // Some readers compare latest values only by their time, so a device clock that runs ahead would hide all later
@@ -400,21 +415,20 @@ function toLatestValues(
 function toBusMessage(
   { device, client }: Sender,
   deviceState: ReportingDevice | undefined,
-  { decoded, timeMs, order }: TimedMessage,
+  { decoded, topic, stamp }: TimedMessage,
   message: Envelope,
 ): BusMessage {
   const { id } = device;
+  const { timeMs, order } = stamp;
   const product = client.tenant === undefined ? device.product : toOwnName(device.product);
   const key = deviceState?.orderKey ?? orderKeyOf(device);
-  const topic =
-    decoded.kind === 'report' ? (deviceState?.reportTopic ?? reportTopic(device)) : eventTopic(device, decoded.event);
   const value =
     decoded.kind === 'report'
       ? withPartialAndQuality({ product, device: id, timeMs, properties: decoded.properties }, decoded)
       : { product, device: id, timeMs, event: decoded.event, data: decoded.data };
   const deviceHeaders = toEventHeaders(message);
   const headers = order === undefined ? deviceHeaders : withOrderHeader(deviceHeaders, orderToHeader(order, timeMs));
-  return { topic, value, key, headers };
+  return { id: stamp.id, topic, value, key, headers };
 }
 
 function hasHeaders({ headers }: Envelope): boolean {

@@ -3,7 +3,7 @@ import { BoundedQueue } from '../../../base/collections/bounded-queue.ts';
 import { ClusterError } from '../../../base/errors.ts';
 import type { Random } from '../../../base/random.ts';
 import { type Backoff, retryDelayMs } from '../../../base/time/backoff.ts';
-import type { MessageOutcome, ResendState } from '../api/device.ts';
+import type { MessageAttempts, MessageOutcome, ResendState } from '../api/device.ts';
 import type { PublishedMessage } from './device-publisher.ts';
 import type { Outcome } from './message-order.ts';
 import type { Envelope } from './session-client.ts';
@@ -21,6 +21,7 @@ export interface QueuedReport {
 interface PendingReport {
   readonly report: QueuedReport;
   readonly sequence: number;
+  readonly attempts: MessageAttempts;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
 }
@@ -35,7 +36,7 @@ export interface ReportSender {
   publish(item: PublishedMessage, envelope: Envelope): Outcome;
   /** The error for a message that can never be accepted. */
   toRefusal(outcome: MessageOutcome): ClusterError;
-  /** Called when no message has been accepted for `retryMsMax`. It MUST end the sessions, and then call `rejectAll`. */
+  /** Called when the oldest message has failed for `retryMsMax`. It MUST end the sessions, and then call `rejectAll`. */
   onStuck(): void;
 }
 
@@ -53,6 +54,9 @@ const noHeaders = Object.freeze({});
  * Does for a program's sessions what an MQTT client does for itself: it keeps a window of messages in flight, and sends
  * those again, in order, that got `retry`. After the first `retry` it sends nothing until all others in flight have their
  * outcomes. `resends` makes the inbox refuse those that it has not published yet, so none overtakes a failed one.
+ *
+ * A message resolves only after all earlier ones have settled, because the acknowledgement of a device's message often
+ * covers those too.
  */
 export class ReportQueue {
   readonly #deps: ReportQueueDeps;
@@ -65,14 +69,17 @@ export class ReportQueue {
   #inFlight = 0;
   #lastSequence = 0;
   #attempts = 0;
-  /** When the first of the failures since the last success has happened. */
+  /** When the first of the failures of the oldest pending message has happened. */
   #failingSinceMs = Infinity;
   /** Set while sending is paused. */
   #cancelPause: CancelTimer | undefined;
   #isSending = false;
-  #pendingCount = 0;
-  /** The callers of `whenSettled`, each with the number of messages up to `sequence` that are still pending. */
-  #waiters: Set<{ readonly sequence: number; count: number; readonly resolve: () => void }> | undefined;
+  /** All messages up to this sequence number have settled. */
+  #settledSequence = 0;
+  /** The later messages that have their outcome, by sequence number. An accepted one has its `resolve`. */
+  #finished: Map<number, (() => void) | undefined> | undefined;
+  /** The callers of `whenSettled`, in the order of their `sequence`. */
+  readonly #waiters: { readonly sequence: number; readonly resolve: () => void }[] = [];
 
   constructor(deps: ReportQueueDeps, sender: ReportSender) {
     this.#deps = deps;
@@ -81,11 +88,15 @@ export class ReportQueue {
 
   add(report: QueuedReport): Promise<void> {
     return new Promise((resolve, reject) => {
-      const pending = { report, sequence: (this.#lastSequence += 1), resolve, reject };
-      if (!(this.#queued ??= new BoundedQueue(queuedMax)).push(pending)) {
+      const sequence = this.#lastSequence + 1;
+      const pending = { report, sequence, attempts: { hasOneItem: true }, resolve, reject };
+      if (
+        sequence - this.#settledSequence > queuedMax + inFlightMax ||
+        !(this.#queued ??= new BoundedQueue(queuedMax)).push(pending)
+      ) {
         throw new ClusterError('overloaded', `${queuedMax} messages of the session wait: await each report or event`);
       }
-      this.#pendingCount += 1;
+      this.#lastSequence = sequence;
       this.#proceed();
     });
   }
@@ -93,19 +104,27 @@ export class ReportQueue {
   /** Resolves when the messages that are pending now have been accepted or rejected. */
   whenSettled(): Promise<void> {
     return new Promise((resolve) => {
-      if (this.#pendingCount === 0) resolve();
-      else (this.#waiters ??= new Set()).add({ sequence: this.#lastSequence, count: this.#pendingCount, resolve });
+      if (this.#settledSequence === this.#lastSequence) resolve();
+      else this.#waiters.push({ sequence: this.#lastSequence, resolve });
     });
   }
 
   #settle({ sequence, resolve, reject }: PendingReport, error?: unknown): void {
-    if (error === undefined) resolve();
-    else reject(error);
-    this.#pendingCount -= 1;
-    for (const waiter of this.#waiters ?? []) {
-      if (sequence <= waiter.sequence) waiter.count -= 1;
-      if (waiter.count === 0 && this.#waiters?.delete(waiter) === true) waiter.resolve();
+    if (error !== undefined) reject(error);
+    if (sequence > this.#settledSequence + 1) {
+      (this.#finished ??= new Map()).set(sequence, error === undefined ? resolve : undefined);
+      return;
     }
+    if (error === undefined) resolve();
+    this.#attempts = 0;
+    this.#failingSinceMs = Infinity;
+    this.#settledSequence = sequence;
+    for (let next = sequence + 1; this.#finished?.has(next) === true; next += 1) {
+      this.#finished.get(next)?.();
+      this.#finished.delete(next);
+      this.#settledSequence = next;
+    }
+    while ((this.#waiters[0]?.sequence ?? Infinity) <= this.#settledSequence) this.#waiters.shift()?.resolve();
   }
 
   /** Rejects the waiting messages without further delay, after all sessions have ended. */
@@ -137,7 +156,15 @@ export class ReportQueue {
     if (session.endError !== undefined) return this.#settle(pending, session.endError);
     const pauseMs = pausesUntilMs === 0 ? 0 : pausesUntilMs - this.#deps.clock.now();
     if (pauseMs > 0 || pending.sequence % messagesPerTurn === 0) this.#pause(pauseMs);
-    const outcome = this.#sender.publish(item, { topic: '', qos: 1, headers: noHeaders, id, resends: this.#resends });
+    const { attempts } = pending;
+    const outcome = this.#sender.publish(item, {
+      topic: '',
+      qos: 1,
+      headers: noHeaders,
+      id,
+      attempts,
+      resends: this.#resends,
+    });
     if (typeof outcome === 'string') return this.#onOutcome(pending, outcome);
     this.#inFlight += 1;
     return void this.#awaitOutcome(pending, outcome);
@@ -154,11 +181,7 @@ export class ReportQueue {
   }
 
   #onOutcome(pending: PendingReport, outcome: MessageOutcome): void {
-    if (outcome === 'taken' || outcome === 'no-subscribers') {
-      this.#attempts = 0;
-      this.#failingSinceMs = Infinity;
-      return this.#settle(pending);
-    }
+    if (outcome === 'taken' || outcome === 'no-subscribers') return this.#settle(pending);
     const { endError } = pending.report.session;
     if (endError !== undefined) return this.#settle(pending, endError);
     if (outcome !== 'retry' && outcome !== 'overloaded') return this.#settle(pending, this.#sender.toRefusal(outcome));

@@ -42,7 +42,7 @@ export interface SessionClient extends Pick<
 /** What is known about a message apart from its content. Its `topic` is for logs, and is empty if it has none. */
 export type Envelope = Pick<
   TransportMessage,
-  'topic' | 'qos' | 'headers' | 'id' | 'publisher' | 'resends' | 'response'
+  'topic' | 'qos' | 'headers' | 'id' | 'publisher' | 'resends' | 'attempts' | 'response'
 >;
 
 /** A device that is connected to this node, with the client that carries it. */

@@ -2,7 +2,10 @@ import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import type { DeviceSession, DeviceSessionOptions } from '../../../../src/features/devices/api/device-session.ts';
+import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
+import { startListener } from '../../../../src/features/devices/listeners/start-listener.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { settleLoading } from '../../../settle-loading.ts';
 import { collect } from '../directory/fleet-fixture.ts';
 import { acme, join, put, startBrokers } from '../network/listeners/fleet-site.ts';
 import { Site } from '../network/listeners/site.ts';
@@ -261,6 +264,62 @@ describe('a session at a node without a data directory', () => {
     const cluster = await open(['s1']);
     for (const n of [1, 1, 2]) await cluster.settle((await connect(cluster, 'p/d')).report({ n }, { id: 'm1' }));
     assert.deepEqual(await readStream(cluster), [1, 2]);
+  });
+
+  /** Sends while the only data node is down. The stream then gets the first attempt, although that has failed. */
+  async function sendDuringRestart(cluster: SimCluster, send: () => void): Promise<void> {
+    await cluster.settle(cluster.stop('s1'));
+    await cluster.pass(10_000);
+    send();
+    await cluster.pass(3000);
+    await cluster.settle(cluster.start('s1', withReplication(['s1'])));
+    await cluster.pass(30_000);
+  }
+
+  it('stores its own retries once, with their first time, and resolves them in order', async () => {
+    const cluster = await open(['s1']);
+    const session = await connect(cluster, 'p/d');
+    await cluster.settle(session.report({ n: 0 }));
+    const times: unknown[] = [];
+    cluster.node('a').bus.subscribe('/device/p/d/message/property/report', ({ value }) => void times.push(readField(value, 'timeMs')));
+    const resolved: number[] = [];
+    await sendDuringRestart(cluster, () => {
+      const sent = [session.report({ n: 1 }), session.event('opened')];
+      for (const [index, promise] of sent.entries()) void promise.then(() => resolved.push(index));
+    });
+    assert.deepEqual(await readStream(cluster), [0, 1, undefined]);
+    assert.deepEqual(resolved, [0, 1]);
+    assert.deepEqual([times.length > 1, new Set(times).size], [true, 1]);
+  });
+
+  it('stores the retry of a frame once, as a listener makes it', async () => {
+    const cluster = await open(['s1']);
+    const protocol = defineDeviceProtocol({
+      product: 'p',
+      frame: { delimiter: '\n' },
+      decode: (_, { text }) => text.split(' ').map((n) => ({ device: 'd', properties: { n: Number(n) } })),
+    });
+    const listening = startListener(cluster.node('a'), { listen: 'tcp://a:7000', insecure: true, protocol });
+    await settleLoading(cluster.simulator, listening);
+    const { connections } = cluster.network.machine('field');
+    const connection = await cluster.settle(connections.dial({ host: 'a', port: 7000 }, { timeoutMs: 1000 }));
+    connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
+    connection.write(Buffer.from('0\n'));
+    await cluster.pass(3000);
+    await sendDuringRestart(cluster, () => void connection.write(Buffer.from('1 1 2\n2\n')));
+    assert.deepEqual(await readStream(cluster), [0, 1, 1, 2, 2]);
+  });
+
+  it('keeps the latest value when an earlier report is repeated, also by a later session', async () => {
+    const cluster = await open(['s1']);
+    let session = await connect(cluster, 'p/d');
+    for (const [n, isNew] of [[1], [2], [1], [1, true]] as const) {
+      if (isNew) session = await connect(cluster, 'p/d');
+      await cluster.settle(session.report({ n }, { id: `m${n}` }));
+      await cluster.pass(n === 2 ? 0 : 3000);
+    }
+    assert.deepEqual(await readStream(cluster), [1, 2]);
+    assert.deepEqual((await cluster.settle(cluster.node('s1').devices.read('p/d'))).properties, { n: 2 });
   });
 
   it('ends, and rejects all reports, if none can be stored for a minute', async () => {

@@ -14,6 +14,7 @@ import type {
   DeviceClient,
   DeviceClientHandlers,
   DeviceRef,
+  MessageAttempts,
   MessageOutcome,
   TransportMessage,
 } from '../../api/device.ts';
@@ -327,24 +328,28 @@ export class FrameClient implements DeviceClient, ClientBacklog {
     if (replies.length > 0) await this.#handlers?.onMessage({ ...message, decoded: replies });
   }
 
-  #toMessage(payload: Uint8Array): TransportMessage {
+  #toMessage(payload: Uint8Array, attempts?: MessageAttempts): TransportMessage {
     return this.#context.settings.hasTopics
-      ? lineToMessage(payload)
-      : { topic: '', payload, qos: 1, headers: noHeaders };
+      ? Object.assign(lineToMessage(payload), { attempts })
+      : { topic: '', payload, qos: 1, headers: noHeaders, attempts };
   }
 
-  #deliver(payload: Uint8Array, decoded?: Decoded): void {
-    const message = this.#toMessage(payload);
+  #deliver(payload: Uint8Array, decoded?: Decoded, attempts: MessageAttempts = { hasOneItem: false }): void {
+    const message = this.#toMessage(payload, attempts);
     const outcome = this.#handlers?.onMessage(decoded === undefined ? message : { ...message, decoded });
     if (outcome === undefined) return;
     if (typeof outcome === 'string' && outcome !== 'retry') this.#onOutcome(outcome);
-    else void this.#awaitOutcome(outcome, { frame: new Uint8Array(payload), rest: decoded });
+    else void this.#awaitOutcome(outcome, { frame: new Uint8Array(payload), rest: decoded }, attempts);
   }
 
-  async #awaitOutcome(pending: MessageOutcome | Promise<MessageOutcome>, frame: DecodedFrame): Promise<void> {
+  async #awaitOutcome(
+    pending: MessageOutcome | Promise<MessageOutcome>,
+    frame: DecodedFrame,
+    attempts: MessageAttempts,
+  ): Promise<void> {
     this.#isBusy = true;
     const outcome = await pending;
-    if (outcome === 'retry') return this.#retryLater(frame);
+    if (outcome === 'retry') return this.#retryLater(frame, attempts);
     this.#onOutcome(outcome);
     this.#isBusy = false;
     return this.proceed();
@@ -354,14 +359,14 @@ export class FrameClient implements DeviceClient, ClientBacklog {
    * Delivers a frame again that the gateway could not accept for now. The later frames wait for it. A connection is
    * closed, which is the only way to tell a device that it should keep its next reports or try another node.
    */
-  #retryLater({ frame, rest }: DecodedFrame): void {
+  #retryLater({ frame, rest }: DecodedFrame, earlier: MessageAttempts): void {
     if (this.onlineForMs === undefined) this.close('overloaded');
     if (this.#isClosed) return;
     const { clock, random } = this.#context;
     const { attempts = 0, untilMs = after(clock.now(), retryMsMax) } = this.#retry ?? {};
     const cancel = clock.setTimer(after(clock.now(), retryDelayMs(backoff, attempts, random)), () => {
       this.#isBusy = false;
-      this.#deliver(frame, rest);
+      this.#deliver(frame, rest, earlier);
       this.proceed();
     });
     this.#retry = { attempts: attempts + 1, untilMs, cancel };
