@@ -1,7 +1,7 @@
 /** The types and options of `devices.connect` and `devices.respond`. */
 import { quotaFields } from '../../../cluster/access/quota-fields.ts';
 import type { Given } from '../../../config/field.ts';
-import { boolean, callback, code, duration, fields, map, text, time } from '../../../config/kinds.ts';
+import { boolean, callback, duration, fields, map, secret, text, time } from '../../../config/kinds.ts';
 import { methodOptions, signal } from '../../../config/method-options.ts';
 import type { DeviceLogin } from './device.ts';
 
@@ -91,7 +91,7 @@ export const childSessionOptions = methodOptions({
 /** Options of `session.connect`. */
 export type ChildSessionOptions = Given<typeof childSessionOptions>;
 
-const presentedSecret = code<string>('a string', (value) => typeof value === 'string');
+const presentedSecret = secret({ min: 0 });
 
 export const sessionOptions = methodOptions({
   ...childSessionOptions.shape,

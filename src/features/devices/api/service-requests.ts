@@ -15,6 +15,8 @@ export type DeviceServiceRequest =
       readonly timeoutMs?: number;
       /** @internal */
       readonly cancel?: CancelToken;
+      /** @internal Why the request is malformed. A device that may make it gets this as its error. */
+      readonly fault?: string;
     }
   /**
    * `wanted` fetches the device's desired values, and `firmware` its pending update. `attributes` fetches its settings

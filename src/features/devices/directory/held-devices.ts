@@ -268,6 +268,13 @@ export class HeldDevices {
     this.log(name, 'dropped', why);
   }
 
+  /** Writes each reason to the node's log and the device's log at most once a minute. */
+  reportFailedRequest(name: string, why: string): void {
+    if (!this.#dropLimit.take(`${name} ${why}`, this.#context.clock.now())) return;
+    this.#log.warn('a request of a device failed', { device: name, reason: why });
+    this.log(name, 'refused', `a request failed: ${why}`);
+  }
+
   /**
    * Returns a time, in microseconds, at which the device is known to have existed. Its updates carry that time, and are
    * invalid if the device is removed after it. For a held device it is the time of its connection and not the current

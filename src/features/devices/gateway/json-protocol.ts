@@ -125,12 +125,12 @@ function isName(level: string | undefined): level is string {
 function decodeRequestMessage(
   device: DeviceRef,
   name: string,
-  { topic, payload, isRetained }: TransportMessage,
+  { topic, payload, isRetained, response }: TransportMessage,
   client: DeviceClient | undefined,
 ): DecodedItem | DeviceFault {
   if (!isName(name) || isRetained === true || client?.hasOtherTopics === true) return topicError(topic);
   const parsed = payload.length === 0 ? { value: {} } : readJson(payload);
-  const decoded = 'fault' in parsed ? parsed : decodeRequest(device, name, parsed.value);
+  const decoded = 'fault' in parsed ? parsed : decodeRequest(device, name, parsed.value, response !== undefined);
   return 'fault' in decoded ? { ...decoded, sender: device } : decoded;
 }
 

@@ -8,6 +8,7 @@ import { isRecord } from '../../../config/field-errors.ts';
 import { findJsonError, isJsonString } from '../../../base/json-data.ts';
 import { textToBytes } from '../../../base/text.ts';
 import type { Decoded, DecodedItem, DeviceFault, DeviceRef, DirectoryAnswer } from '../api/device.ts';
+import type { DeviceServiceRequest } from '../api/service-requests.ts';
 import { builtInRequests, toOutput, toServiceRequest } from '../session/named-requests.ts';
 
 /** Max length of a request id, which is echoed in the response. */
@@ -15,30 +16,39 @@ const idLengthMax = 128;
 
 /**
  * Decodes a request into a `more` item: the gateway fetches what `needs` describes, and `read` encodes the result as
- * the response.
+ * the response. A malformed request gets an error as its response, unless the transport tells that by a status.
  */
-export function decodeRequest(device: DeviceRef, name: string, input: unknown): DecodedItem | DeviceFault {
+export function decodeRequest(
+  device: DeviceRef,
+  name: string,
+  input: unknown,
+  hasStatus: boolean,
+): DecodedItem | DeviceFault {
   if (!isRecord(input)) return { fault: 'payload-invalid', why: 'a request is a JSON object, such as {"id":"1"}' };
   const { id } = input;
   if (id !== undefined && typeof id !== 'number' && (typeof id !== 'string' || id.length > idLengthMax)) {
     return { fault: 'payload-invalid', why: `the id of a request is a string of up to ${idLengthMax} characters` };
   }
-  const isBuiltIn = builtInRequests.has(name);
-  // Fields beside `input` would be lost without a trace.
-  if (!isBuiltIn && Object.keys(input).some((field) => field !== 'id' && field !== 'input')) {
-    return {
-      fault: 'payload-invalid',
-      why: 'a request has the fields id and input, such as {"id":"1","input":{"a":1}}',
-    };
-  }
-  const request = toServiceRequest(name, isBuiltIn ? input : input['input']);
-  if (typeof request === 'string') return { fault: 'payload-invalid', why: request };
+  const request = readRequest(name, input);
+  if (typeof request === 'string' && hasStatus) return { fault: 'payload-invalid', why: request };
   const topic = `${device.product}/${device.id}/${deviceTopics.answer}${name}`;
   return {
     kind: 'more',
-    needs: { device, asks: request },
+    needs: {
+      device,
+      asks: typeof request === 'string' ? { kind: 'request', name, input: undefined, fault: request } : request,
+    },
     read: (result) => (result ? toResponse(topic, id, result) : []),
   };
+}
+
+/** Returns the request, or the reason why it is malformed. */
+function readRequest(name: string, fields: Readonly<Record<string, unknown>>): DeviceServiceRequest | string {
+  if (builtInRequests.has(name)) return toServiceRequest(name, fields);
+  // Fields beside `input` would be lost without a trace.
+  return Object.keys(fields).every((field) => field === 'id' || field === 'input')
+    ? toServiceRequest(name, fields['input'])
+    : 'a request has the fields id and input, such as {"id":"1","input":{"a":1}}';
 }
 
 function toResponse(topic: string, id: unknown, answer: DirectoryAnswer): Decoded {

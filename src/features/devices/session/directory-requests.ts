@@ -179,6 +179,7 @@ function checkInput(
   request: DeviceServiceRequest,
 ): DeviceServiceRequest {
   if (request.kind !== 'request') return request;
+  if (request.fault !== undefined) throw new ClusterError('invalid-value', request.fault);
   const checked = products?.find(device.product)?.checkRequest(request.name, request.input);
   if (checked?.isRefused === true) {
     throw new ClusterError('invalid-value', checked.why ?? 'the model refuses the request');
@@ -188,7 +189,7 @@ function checkInput(
 
 function countFailure({ counters, host }: DirectoryRequestDeps, device: DeviceRef, error: unknown): void {
   counters.questionsFailed += 1;
-  host.reportDrop(device, `a request failed: ${errorText(error)}`);
+  host.localDevices.reportFailedRequest(refToName(device), errorText(error));
 }
 
 /**

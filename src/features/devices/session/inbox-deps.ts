@@ -28,4 +28,5 @@ export interface InboxDeps extends DirectoryRequestDeps {
   readonly revocations: Revocations;
   /** Counts and reports a message that was not accepted. Returns `outcome`. */
   readonly refuse: (client: SessionClient, topic: string, outcome: MessageOutcome, why: string) => MessageOutcome;
+  readonly refuseLogin: (client: SessionClient, topic: string, why: string) => MessageOutcome;
 }

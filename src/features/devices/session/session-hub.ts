@@ -41,6 +41,7 @@ const backlogsMsMax = 5000;
 interface Sender {
   readonly client: SessionClient;
   readonly device?: DeviceRef | undefined;
+  readonly isLogin?: boolean;
 }
 
 /** The parts of a node that its hubs use. */
@@ -173,6 +174,7 @@ export class SessionHub {
       services: deps.services,
       revocations: deps.revocations ?? new Revocations(),
       refuse: (client, ...refused) => this.#refuse({ client }, ...refused),
+      refuseLogin: (client, topic, why) => this.#refuse({ client, isLogin: true }, topic, 'not-authorized', why),
     };
   }
 
@@ -252,13 +254,20 @@ export class SessionHub {
     const { clientId, remote } = client;
     this.lastRefused = { clientId, remote, topic, outcome, why, timeMs: this.#deps.clock.wallMs() };
     this.logDevice(sender, outcome.endsWith('-invalid') ? 'unreadable' : 'refused', `${topic} ${why}`.trim());
-    // A broker publishes a message on an unknown topic as an ordinary MQTT message.
-    const isOrdinaryMqtt = outcome === 'topic-invalid' && this.#kind.isBroker;
-    const text = isOrdinaryMqtt ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
-    this.warn(client, text, expectedAtStop({ topic, reason: why }, outcome === 'retry'));
     // With data no message may be lost, so return `retry`, which makes the device resend it. On `overloaded`,
     // some transports acknowledge the message or make the device discard it.
-    return outcome === 'overloaded' && this.#deps.durablePublisher?.isDurable === true ? 'retry' : outcome;
+    const result = outcome === 'overloaded' && this.#deps.durablePublisher?.isDurable === true ? 'retry' : outcome;
+    const fields = topic === '' ? { reason: why } : { topic, reason: why };
+    this.warn(client, this.#describeRefusal(sender, result), expectedAtStop(fields, outcome === 'retry'));
+    return result;
+  }
+
+  #describeRefusal({ isLogin }: Sender, outcome: MessageOutcome): string {
+    if (isLogin === true) return 'the login of a device was refused';
+    if (outcome === 'retry') return 'a message of a device is not accepted yet, and needs a retry';
+    // A broker publishes a message on an unknown topic as an ordinary MQTT message.
+    const isOrdinaryMqtt = outcome === 'topic-invalid' && this.#kind.isBroker;
+    return isOrdinaryMqtt ? 'an MQTT message did not become a device event' : 'a message of a device was refused';
   }
 
   /**

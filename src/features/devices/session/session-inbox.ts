@@ -539,7 +539,10 @@ export class SessionInbox implements ClientInbox {
     return this.order.after(this.#checkLogin(login), (result) => {
       if (typeof result === 'string') {
         onRefused(result);
-        return this.refuseAndClose(message, `the login of ${orderKeyOf(device)} was refused: ${result}`);
+        const why = `the login of ${orderKeyOf(device)} was refused: ${result}`;
+        this.#closeAsUnauthorized();
+        if (message.response !== undefined) message.response.why ??= why;
+        return this.#deps.refuseLogin(this.#client, message.topic, why);
       }
       const { charges, devices, isBroker } = this.#deps;
       const quotaRefusal =
@@ -593,9 +596,13 @@ export class SessionInbox implements ClientInbox {
   }
 
   refuseAndClose(message: Envelope, why: string): MessageOutcome {
+    this.#closeAsUnauthorized();
+    return this.refuse(message, 'not-authorized', why);
+  }
+
+  #closeAsUnauthorized(): void {
     this.#isClosed = true;
     this.#client.close('not-authorized');
-    return this.refuse(message, 'not-authorized', why);
   }
 
   refuse(message: Envelope, outcome: MessageOutcome, why: string): MessageOutcome {

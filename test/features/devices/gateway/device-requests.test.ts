@@ -93,6 +93,22 @@ describe('a request of a device', () => {
     assert.deepEqual(calls, ['p/d', 'p/d']);
   });
 
+  it('gets an error if it is malformed', async () => {
+    const { site, calls } = await open();
+    await startBrokers(site, { insecure: true });
+    const device = await join(site, undefined, ['p/d/answer/+', 'p/d/command/+']);
+    const error = '"error":{"code":"invalid-value","message":';
+    assert.match(
+      String(await device.say('p/d/ask/double', { id: '3', n: 4 })),
+      new RegExp(`^p/d/answer/double {"id":"3",${error}.*id and input`),
+    );
+    assert.match(
+      String(await device.say('p/d/ask/file', { id: 4 })),
+      new RegExp(`^p/d/answer/file {"id":4,${error}.*ticket`),
+    );
+    assert.deepEqual(calls, []);
+  });
+
   it('is encoded by the protocol of a listener, and holds back no reply', async () => {
     const { site } = await open();
     const protocol = defineDeviceProtocol({ ...lines, decode: (_, { text }) => decodeLine(text) });

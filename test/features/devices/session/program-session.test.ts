@@ -1,9 +1,11 @@
 import assert from 'node:assert/strict';
 import { readField } from '../../../../src/base/errors.ts';
+import { silentLogger } from '../../../../src/base/logger.ts';
 import { sleep } from '../../../../src/base/time/waiting.ts';
 import type { DeviceSession, DeviceSessionOptions } from '../../../../src/features/devices/api/device-session.ts';
 import { defineDeviceProtocol } from '../../../../src/features/devices/gateway/define-device-protocol.ts';
 import { startListener } from '../../../../src/features/devices/listeners/start-listener.ts';
+import type { NodeOptions } from '../../../../src/node/options/node-options.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
 import { settleLoading } from '../../../settle-loading.ts';
 import { collect } from '../directory/fleet-fixture.ts';
@@ -150,6 +152,13 @@ describe('a session of a program', () => {
     assert.deepEqual(site.reports, ['d {"n":1}', 'd {"n":2}']);
   });
 
+  it('does not repeat a secret of the wrong type', async () => {
+    const site = await Site.open();
+    for (const login of [{ secret: 483_920 }, { token: 483_920 }, '483920']) {
+      await assert.rejects(connect(site, 'p/d', { login } as never), { code: 'invalid-options', message: /^\D*$/ });
+    }
+  });
+
   it('carries children, which the directory must confirm after a login with a secret', async () => {
     const site = await Site.open();
     await put(site, 'hub/h', { secrets: { password: 'the password' } });
@@ -229,11 +238,11 @@ describe('a session of a program', () => {
 });
 
 describe('a session at a node without a data directory', () => {
-  async function open(stores: readonly string[]): Promise<SimCluster> {
+  async function open(stores: readonly string[], options: NodeOptions = {}): Promise<SimCluster> {
     const cluster = new SimCluster(1, [...stores, 'a']);
     cluster.deviceSlots = 16;
     await cluster.settle(Promise.all(stores.map((name) => cluster.start(name, withReplication(stores)))));
-    await cluster.settle(cluster.start('a', { seeds: stores.map((store) => `${store}:7700`) }));
+    await cluster.settle(cluster.start('a', { ...options, seeds: stores.map((store) => `${store}:7700`) }));
     await cluster.settle(cluster.node('s1').streams.define('reports', { topics: ['/device/*/*/message/**'] }));
     return cluster;
   }
@@ -281,7 +290,9 @@ describe('a session at a node without a data directory', () => {
     const session = await connect(cluster, 'p/d');
     await cluster.settle(session.report({ n: 0 }));
     const times: unknown[] = [];
-    cluster.node('a').bus.subscribe('/device/p/d/message/property/report', ({ value }) => void times.push(readField(value, 'timeMs')));
+    cluster
+      .node('a')
+      .bus.subscribe('/device/p/d/message/property/report', ({ value }) => void times.push(readField(value, 'timeMs')));
     const resolved: number[] = [];
     await sendDuringRestart(cluster, () => {
       const sent = [session.report({ n: 1 }), session.event('opened')];
@@ -290,6 +301,23 @@ describe('a session at a node without a data directory', () => {
     assert.deepEqual(await readStream(cluster), [0, 1, undefined]);
     assert.deepEqual(resolved, [0, 1]);
     assert.deepEqual([times.length > 1, new Set(times).size], [true, 1]);
+  });
+
+  it('logs a refused login, a failed request and a retry as what they are', async () => {
+    const lines: string[] = [];
+    const warn = (text: string, fields?: object): void => {
+      if (text.includes('of a device')) lines.push(readField(fields, 'topic') === '' ? 'an empty topic' : text);
+    };
+    const cluster = await open(['s1'], { logger: { ...silentLogger, warn } });
+    await assert.rejects(connect(cluster, 'p/d', { login: { secret: 'wrong' } }), { code: 'unauthorized' });
+    const session = await connect(cluster, 'p/d');
+    await assert.rejects(cluster.settle(session.request('other')), { code: 'no-responders' });
+    await sendDuringRestart(cluster, () => void session.report({ n: 1 }));
+    assert.deepEqual(lines, [
+      'the login of a device was refused',
+      'a request of a device failed',
+      'a message of a device is not accepted yet, and needs a retry',
+    ]);
   });
 
   it('stores the retry of a frame once, as a listener makes it', async () => {
@@ -306,7 +334,7 @@ describe('a session at a node without a data directory', () => {
     connection.listen({ onBytes: () => undefined, onDrain: () => undefined, onClosed: () => undefined });
     connection.write(Buffer.from('0\n'));
     await cluster.pass(3000);
-    await sendDuringRestart(cluster, () => void connection.write(Buffer.from('1 1 2\n2\n')));
+    await sendDuringRestart(cluster, () => connection.write(Buffer.from('1 1 2\n2\n')));
     assert.deepEqual(await readStream(cluster), [0, 1, 1, 2, 2]);
   });
 

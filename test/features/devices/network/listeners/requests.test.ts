@@ -63,7 +63,7 @@ describe('requests from devices', function suite() {
       const error = JSON.stringify({ id: '2', error: { code, message } });
       assert.deepEqual(await answers('p/d/ask/file', { ...part, ...change }), [`p/d/answer/file ${error}`]);
     }
-    assert.deepEqual(await answers('p/d/ask/file', { ...part, offset: -1 }), []);
+    assert.match(String(await answers('p/d/ask/file', { ...part, offset: -1 })), /"invalid-value".*an offset from 0/);
     assert.deepEqual(await answers('p/none/ask/wanted', {}), []);
     const idle = await join(site, 'p/none:pw', ['p/none/#']);
     assert.equal((await idle.say('p/none/ask/firmware'))[0], 'p/none/answer/firmware {"output":null}');
