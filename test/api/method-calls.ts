@@ -266,6 +266,7 @@ async function createDeviceCalls(node: scalebus.ClusterNode): Promise<Record<str
     'Devices.history': (o) => devices.history('pump/a', plus(has(o, /^from/) ? { to: 4e12 } : { from: 0 }, o)),
     'Devices.want': (o) => devices.want('pump/a', { speed: 1 }, o),
     'ProductDevices.commandAll': (o) => devices.of(product).commandAll(o, 'go'),
+    'ProductDevices.result': (o) => devices.of(product).result('a', 'go', 'absent', o),
     'ProductDevices.put': (o) => devices.of(product).put('a', o),
     'ProductDevices.want': (o) => devices.of(product).want('a', {}, o),
     'SecretRotations.rotate': (o) => devices.rotate('pump/absent', o),

@@ -140,7 +140,10 @@ export interface ProductDevices<
   Contract extends ProductDescription,
   Members extends ProductMembers = MembersOf<Contract>,
 > {
-  /** Sends a command, and waits for the reply. Also rejects with `invalid-value` if that does not fit the contract. */
+  /**
+   * Sends a command, and waits for the reply. If that does not fit the contract, it rejects with `invalid-value`, and the
+   * `details` have the reason `unknown-answer` and the `output`.
+   */
   command<Name extends keyof CommandsOf<Members> & string>(
     id: string,
     name: Name,
@@ -162,6 +165,13 @@ export interface ProductDevices<
     name: Name,
     ...rest: ValueArguments<CommandsOf<Members>[Name], 'input', DeviceCommandOptions>
   ): AsyncIterable<DeviceCommandOutcome<OutputOf<CommandsOf<Members>[Name]>> & { readonly device: string }>;
+  /** Waits for the result of the queued command `commandId`, which was sent as `name`. Rejects like `command`. */
+  result<Name extends keyof CommandsOf<Members> & string>(
+    id: string,
+    name: Name,
+    commandId: string,
+    options?: DeviceWaitOptions,
+  ): Promise<DeviceCommandResult<OutputOf<CommandsOf<Members>[Name]>>>;
   /** The last value of each property, and when it arrived. */
   read(id: string): Promise<{
     readonly properties: PropertyValues<Members['properties']>;
@@ -308,7 +318,8 @@ export type DeviceCommandResult<Output = unknown> =
 
 /**
  * Why a command failed. `refused`: the device refused it. `no-answer`: it was sent, and timed out. `unknown-answer`:
- * the device or its node went away meanwhile, so it may have run. With all other reasons it was not sent.
+ * the device or its node went away meanwhile, or the reply does not fit the contract, so it may have run. With all other
+ * reasons it was not sent.
  */
 export type DeviceCommandFailure =
   | 'offline'

@@ -160,15 +160,28 @@ describe('the devices of a contract', () => {
       message: /input\.amperes: give an even number/,
     });
     assert.equal(fleet.received.length, 2);
-    await assert.rejects(
-      cluster.settle(chargers.command('c1', 'limit', { amperes: 12 })),
-      /the result of limit\.amperes/,
-    );
+    await assert.rejects(cluster.settle(chargers.command('c1', 'limit', { amperes: 12 })), {
+      code: 'invalid-value',
+      message: /the result of limit\.amperes/,
+      details: { reason: 'unknown-answer', output: { amperes: 12 } },
+    });
     const sendAll = (amperes: number) => cluster.settle(collect(chargers.commandAll({}, 'limit', { amperes })));
     assert.deepEqual(await sendAll(8), [{ device: 'charger/c1', status: 'replied', output: { amperes: '8' } }]);
     assert.partialDeepStrictEqual(await sendAll(12), [
       { status: 'failed', reason: 'unknown-answer', output: { amperes: 12 } },
     ]);
+  });
+
+  it('have a typed result of a queued command', async () => {
+    const { cluster, fleet, devices } = await startFleet({ slots: 16 });
+    const chargers = devices.of(charger);
+    await cluster.settle(chargers.put('c1'));
+    const queued = await cluster.settle(chargers.command('c1', 'limit', { amperes: 6 }, { ifOffline: 'keep' }));
+    assert.ok(queued.status === 'kept');
+    fleet.connect('n2', 'charger/c1').subscribe();
+    const result = await cluster.settle(chargers.result('c1', 'limit', queued.id));
+    assert.ok(result.status === 'replied');
+    assert.equal(result.output.amperes satisfies string, '6');
   });
 
   it('give a reader only values of their types, also from a gateway without the contract', async () => {
