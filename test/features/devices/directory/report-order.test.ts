@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { createOrder, isOlder, type ReportOrder } from '../../../../src/features/devices/api/machine/report-order.ts';
 import { createTimedProtocol, SimFleet } from '../../../testing/scenarios/devices/sim-fleet.ts';
 import { SimCluster, withReplication } from '../../../../src/testing/sim-cluster.ts';
+import { FakeClient } from '../fake-client.ts';
 
 const hourMs = 3_600_000;
 const nowMs = Date.UTC(2026, 0, 5) + 500;
@@ -51,6 +52,17 @@ describe('the latest values of a device', () => {
       }
     });
   }
+
+  it('stay when a transport with message ids repeats an earlier report', async () => {
+    const { cluster, fleet, read } = await start();
+    const client = new FakeClient('p/d');
+    fleet.accept('a', client);
+    for (const t of [1, 2, 1]) {
+      client.say('p/d/report', { t }, { qos: 2, id: `m${t}` });
+      await cluster.settle(client.outcome);
+    }
+    assert.equal(await read(), 2);
+  });
 
   it('follow it to a node that missed its connection to a node whose clock was ahead', async () => {
     const { cluster, fleet, read } = await start();
