@@ -3,8 +3,7 @@ import { AbortListener } from '../../base/abort-listener.ts';
 import { CancelSource } from '../../base/cancel.ts';
 import { type ErrorOrigin, toReceivedError } from '../../base/error-body.ts';
 import { ClusterError, withoutCode } from '../../base/errors.ts';
-import { retryWhile } from '../../base/time/retry.ts';
-import { endsInTime } from '../../base/time/waiting.ts';
+import { endsInTime, waitFor } from '../../base/time/waiting.ts';
 import type { ObjectCallOptions, ObjectType } from './api.ts';
 import { findMissingMethod } from '../../state/placement/api/missing-method.ts';
 import type { KeyCall, KeyPlacement, PlacementRole, SlotChoice } from '../../state/placement/api.ts';
@@ -64,33 +63,47 @@ export class NodeObjects {
         this.types.delete(name);
         left.then(() => this.#rejoin(type, slots, records)).catch((error: unknown) => this.#logUnhosted(name, error));
       };
-      this.types.set(name, new HostedType(type, { slots: choice.slots, ...(choice.isNew && { rejoin }) }, this.#deps));
+      this.types.set(
+        name,
+        new HostedType(type, { slots: choice.slots, ...(choice.mayBeWrong && { rejoin }) }, this.#deps),
+      );
     } catch (error) {
       this.#defined.delete(name);
       throw error;
     }
   }
 
-  /** Hosts a type that was not new after all, and brings the objects that were changed here to their real owners. */
+  /**
+   * Hosts a type that was not new after all, and brings the objects that were changed here to their real owners. An
+   * owner of 0.4.0 refuses that, so those objects wait for its upgrade.
+   */
   async #rejoin(type: ObjectType, slots: number, records: Iterable<readonly [string, Uint8Array]>): Promise<void> {
     const { clock, logger, placement, wire, stopRequested } = this.#deps;
     const hosted = new HostedType(type, { slots }, this.#deps);
     this.types.set(type.name, hosted);
     logger.info('an object type takes the number of slots that other nodes have', { type: type.name, slots });
-    for (const [key, record] of records) {
-      const request = { role: hosted.role.name, key, body: wire.writeCall(callKinds.merge, '', record), repeat: true };
-      await retryWhile(
-        clock,
-        {
-          budget: 'object merge',
-          pause: { backoffMs: 1000, backoffMaxMs: 30_000 },
-          isWanted: () => !stopRequested.cancelled,
-          wake: (listener) => stopRequested.listen(listener),
-          onRetry: (error) => hosted.logError('changes of an object wait to be merged by its owner', key, error),
-        },
-        () => placement.call(request),
-      );
+    const waiting = new Map(records);
+    const send = async ([key, record]: readonly [string, Uint8Array]): Promise<void> => {
+      const body = wire.writeCall(callKinds.merge, '', record);
+      try {
+        await placement.call({ role: hosted.role.name, key, body, repeat: true, timeoutMs: mergeTimeoutMs });
+      } catch (error) {
+        // A merge that may have run is not sent again, because a `merge` function may add.
+        const willRetry = error instanceof ClusterError && error.ran === false;
+        hosted.logError(`changes of an object ${willRetry ? 'wait to be' : 'may not have been'} merged`, key, error);
+        if (willRetry) return;
+      }
+      waiting.delete(key);
+    };
+    while (waiting.size > 0 && !stopRequested.cancelled) {
+      await Promise.all(Array.from(waiting, send));
+      if (waiting.size > 0) await waitFor(clock, mergePauseMs, (listener) => stopRequested.listen(listener));
     }
+    if (waiting.size === 0) return;
+    logger.error('this node stops with changes of objects that were never merged', {
+      type: type.name,
+      objects: waiting.size,
+    });
   }
 
   #logUnhosted(type: string, error: unknown): void {
@@ -199,3 +212,6 @@ function rejectAtCaller(title: string, error: unknown): Promise<never> {
 const rolesMax = 1024;
 /** How long `define` waits for the number of slots. A cluster that is complete has it within milliseconds. */
 const slotLookupWaitMs = 1000;
+/** Long enough for any failover, because a merge with an unknown outcome is not repeated. */
+const mergeTimeoutMs = 300_000;
+const mergePauseMs = 10_000;

@@ -151,8 +151,8 @@ export interface PlacementRole {
 /** The number of slots with which to join a role. */
 export interface SlotChoice {
   readonly slots: number;
-  /** True if this node has found no trace of the role. See `PlacementRole.rejoin`. */
-  readonly isNew?: boolean;
+  /** True if this is the default, and no data directory has confirmed it. See `PlacementRole.rejoin`. */
+  readonly mayBeWrong?: boolean;
 }
 
 /** A role on a node that joined it. */

@@ -260,8 +260,11 @@ export class NodePlacement implements Placement {
       throw new ClusterError('unavailable', `the old records of ${name} are still being deleted`);
     }
     const existingView = this.#findView(name);
-    // A cached view with another slot count is obsolete if no node has the role any more.
-    const isUsable = existingView !== undefined && (existingView.slots === slots || existingView.nodes.size > 0);
+    // A cached view with another slot count is obsolete if no node has the role any more, and proves nothing if the
+    // other nodes disagree themselves.
+    const isUsable =
+      existingView !== undefined &&
+      (existingView.slots === slots || (existingView.nodes.size > 0 && existingView.mismatched.size === 0));
     const view = isUsable ? existingView : this.#createView(name, slots);
     if (view.slots !== slots) {
       const message = `role ${name} has ${view.slots} slots on other nodes, and ${slots} here: it must be the same on every node`;
@@ -475,6 +478,9 @@ export class NodePlacement implements Placement {
       if (view.mismatched.has(node.name)) this.#resolveMismatch(key.role, node, value);
       if (value === undefined) this.#machine.roles.get(key.role)?.nodeGone(node.name, this.#deps.clock.now());
       this.#hostedRoles.get(key.role)?.nodesChanged();
+      // A node that only calls the role follows its hosts to another number of slots.
+      const isObsolete = view.nodes.size === 0 && view.mismatched.size > 0 && !this.#hostedRoles.has(key.role);
+      if (isObsolete) this.#views.delete(key.role);
     } else view.setOwned(node.name, key.part, value);
     this.#caller.scheduleRetry(key.role);
   }

@@ -40,7 +40,7 @@ const retryMs = 250;
  * `undefined` if the node stops first.
  */
 export function lookUpSlots(deps: SlotLookupDeps, role: string): Promise<SlotChoice | undefined> {
-  const { clock, logger, stopRequested } = deps;
+  const { clock, logger, state, stopRequested } = deps;
   return retryWhile(
     clock,
     {
@@ -51,16 +51,18 @@ export function lookUpSlots(deps: SlotLookupDeps, role: string): Promise<SlotCho
       onRetry: (error) => logger.debug('the number of slots is not known yet', { role, error }),
     },
     async () => {
-      const found = findKnownSlots(deps, role) ?? (await fetchStoredSlots(deps, role));
-      // Another node may have joined the role meanwhile.
-      const slots = findKnownSlots(deps, role) ?? found;
-      return slots === undefined ? { slots: slotsDefault, isNew: true } : { slots };
+      const stored =
+        (state && readStoredSlots(state, role)) ??
+        (findRunningSlots(deps, role) === undefined ? await fetchStoredSlots(deps, role) : undefined);
+      // Another node may have joined the role meanwhile, and may itself have taken it for new.
+      const slots = stored ?? findRunningSlots(deps, role) ?? slotsDefault;
+      return { slots, mayBeWrong: stored === undefined && slots === slotsDefault };
     },
   );
 }
 
-function findKnownSlots({ state, table, links }: SlotLookupDeps, role: string): number | undefined {
-  return (state && readStoredSlots(state, role)) ?? findSlots(role, table) ?? findDefaultSlotsOf040(links.links());
+function findRunningSlots({ table, links }: SlotLookupDeps, role: string): number | undefined {
+  return findSlots(role, table) ?? findDefaultSlotsOf040(links.links());
 }
 
 async function fetchStoredSlots(deps: SlotLookupDeps, role: string): Promise<number | undefined> {

@@ -86,7 +86,7 @@ describe('a type without the option slots', () => {
     ['that is the only voter', { registry: true }],
   ] as const) {
     it(`changes to the number of the others on a restarted seed ${what}`, async () => {
-      sim = new SimCluster(1, ['a', 'b', 'c']);
+      sim = new SimCluster(1, ['a', 'b', 'c', 'host', 'caller']);
       const seeds = ['a:7700'];
       const merge = (newer: number, older: number): number => newer + older;
       const own = 'registry' in options ? {} : { merge };
@@ -97,14 +97,15 @@ describe('a type without the option slots', () => {
       for (const name of ['b', 'c']) await define(name, defineObject('counter', { ...definition, ...own, slots: 16 }));
       await addTo('b', 'old', 10);
       await sim.settle(sim.stop('a'));
-      sim.network.faults.partition(['a'], ['b', 'c']);
+      sim.network.faults.partition(['a', 'host', 'caller'], ['b', 'c']);
       await start(['a'], { seeds, ...options });
-      await define('a', defineObject('counter', { ...definition, ...own }));
-      assert.deepEqual([await addTo('a', 'old', 1), await addTo('a', 'new', 2), await slotsOn('a')], [1, 2, 256]);
+      await start(['host', 'caller'], { seeds });
+      for (const name of ['a', 'host']) await define(name, defineObject('counter', { ...definition, ...own }));
+      assert.deepEqual([await addTo('a', 'old', 1), await addTo('caller', 'new', 2), await slotsOn('a')], [1, 2, 256]);
       sim.network.faults.heal();
       await sim.pass(60_000);
-      assert.equal(await slotsOn('a'), 16);
-      for (const name of ['a', 'b']) {
+      assert.deepEqual([await slotsOn('a'), await slotsOn('host')], [16, 16]);
+      for (const name of ['a', 'b', 'host', 'caller']) {
         assert.deepEqual([await addTo(name, 'old', 0), await addTo(name, 'new', 0)], ['merge' in own ? 11 : 10, 2]);
       }
     });
