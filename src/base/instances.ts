@@ -47,7 +47,7 @@ const fieldGettersByPrototype = new WeakMap<object, readonly string[]>();
  * Lists the own and inherited getters of a prototype that expose a private field. It reads their source, because a call
  * could load a lazy relation of an ORM, and could not tell state from a cache or a private method.
  */
-function listFieldGetters(prototype: object | null): readonly string[] {
+export function listFieldGetters(prototype: object | null): readonly string[] {
   if (prototype === null) return [];
   let names = fieldGettersByPrototype.get(prototype);
   if (names === undefined) {

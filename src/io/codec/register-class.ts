@@ -1,6 +1,6 @@
 import { isData, isPlainObject, notData, isStringLike } from '../../base/data.ts';
 import { ClusterError } from '../../base/errors.ts';
-import { hasToJson, instanceToData } from '../../base/instances.ts';
+import { hasToJson, instanceToData, listFieldGetters } from '../../base/instances.ts';
 import { describeGiven, optionError } from '../../base/option-checks.ts';
 import { setJsonEncoder } from '../../base/plain-json.ts';
 import { callback } from '../../config/kinds.ts';
@@ -51,9 +51,7 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
   classOptions.read('registerClass', options);
   const { prototype, name: className } = type;
   const { encode = instanceToData, decode = (data: unknown) => withPrototype(data, prototype) } = options;
-  if (options.decode === undefined && (options.encode !== undefined || hasToJson(prototype))) {
-    throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
-  }
+  checkConversions(name, prototype, options);
   // A hot reload evaluates the same class again, so a class with the same name may replace the registration.
   const registeredClassName = byName.get(name)?.className ?? className;
   if (registeredClassName !== className) {
@@ -63,6 +61,19 @@ export function registerClass<Instance extends object, Data = PlainData<Instance
   byName.set(name, registered);
   byPrototype.set(prototype, registered);
   if (options.encode !== undefined) setJsonEncoder(prototype, (instance) => registered.encode(instance));
+}
+
+/** Throws if the default conversions would lose or garble the state of an instance. */
+function checkConversions(name: string, prototype: object, options: { encode?: unknown; decode?: unknown }): void {
+  if (options.decode === undefined && (options.encode !== undefined || hasToJson(prototype))) {
+    throw new ClusterError('invalid-options', `class ${name} has encode or toJSON, so it needs the option decode`);
+  }
+  if (options.encode === undefined && !hasToJson(prototype) && listFieldGetters(prototype).length > 0) {
+    throw new ClusterError(
+      'invalid-options',
+      `class ${name} has #private fields, so it needs the options encode and decode`,
+    );
+  }
 }
 
 function checkClass(name: string, type: unknown): void {

@@ -184,6 +184,14 @@ describe('registerClass', () => {
     assert.throws(() => registerClass('Box', Row), { code: 'in-use' });
     assert.throws(() => registerClass('', Row), { code: 'invalid-options' });
     assert.throws(() => registerClass('URL', URL), /needs the option decode/);
+    class Fee {
+      readonly currency = 'EUR';
+      readonly #cents = 5;
+      get cents(): number {
+        return this.#cents;
+      }
+    }
+    assert.throws(() => registerClass('Fee', Fee, { decode: () => new Fee() }), /needs the options encode/);
     for (const type of [Object, Map, Buffer, class extends Date {}, class extends Array {}]) {
       assert.throws(() => registerClass<object>('BuiltIn', type), /cannot be registered/);
     }
