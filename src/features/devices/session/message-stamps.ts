@@ -3,6 +3,7 @@ import { BoundedMap } from '../../../base/collections/bounded-map.ts';
 import { isData } from '../../../base/data.ts';
 import { hashText } from '../../../base/hash.ts';
 import type { Random } from '../../../base/random.ts';
+import { copyText } from '../../../base/text.ts';
 import type { DeviceMessage, MessageAttempts, MessageStamp } from '../api/device.ts';
 import { orderKeyOf, type ReportingDevice } from './online-devices.ts';
 import type { Envelope } from './session-client.ts';
@@ -66,7 +67,7 @@ export class MessageStamps {
 
   #recall(id: string, decoded: Stamped, deviceState: ReportingDevice | undefined): MessageStamp {
     // The id contains the whole message, so only its beginning and a hash stay in memory.
-    const key = `${orderKeyOf(decoded.device)} ${id.slice(0, 48)} ${hashText(id)}`;
+    const key = `${orderKeyOf(decoded.device)} ${copyText(id.slice(0, 48))} ${hashText(id)}`;
     const first = this.#remembered.get(key) ?? this.#deps.arrive(decoded, deviceState);
     this.#remembered.set(key, first);
     return { id, timeMs: first.timeMs, order: first.order };

@@ -214,7 +214,7 @@ describe('built-in profiles', () => {
     deepEqual([press(4), press(5), press(5), press(0)], [0, 1, 0, 1]);
     const again = { topic, payload: Buffer.from('{"event":"S","event_cnt":0}'), qos: 0, headers: {} } as const;
     deepEqual(protocol.decode(again, { ...client }), []);
-    protocol.decode({ ...again, payload: Buffer.from('{"event":"S","event_cnt":1}'), isPreview: true }, client);
+    void protocol.decode({ ...again, payload: Buffer.from('{"event":"S","event_cnt":1}'), isPreview: true }, client);
     equal(press(1), 1);
   });
 

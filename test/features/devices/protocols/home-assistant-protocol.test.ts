@@ -83,7 +83,7 @@ describe('Home Assistant discovery', () => {
 
   it('does not give a client the state that another client has sent', async () => {
     const { hear, protocol, client } = await speak('homeassistant');
-    protocol.decode({ topic: 'safe', payload: Buffer.from('1234'), qos: 0, headers: {} }, { ...client });
+    void protocol.decode({ topic: 'safe', payload: Buffer.from('1234'), qos: 0, headers: {} }, { ...client });
     deepEqual(hear('homeassistant/sensor/s/config', { stat_t: 'safe' }), []);
   });
 

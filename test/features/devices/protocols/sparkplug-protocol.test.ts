@@ -125,7 +125,7 @@ describe('Sparkplug B', () => {
     const template = writeField(18, writeField(2, metric('r', one, 500n)));
     const metrics = [metric('a', one, 0n), metric('b', one, 192n), metric('M', template, 192n)];
     const payload = Uint8Array.from(metrics.flatMap((bytes) => writeField(2, bytes)));
-    protocol.decode({ topic: 'spBv1.0/g/NBIRTH/n', payload, qos: 0, headers: {} }, client);
+    void protocol.decode({ topic: 'spBv1.0/g/NBIRTH/n', payload, qos: 0, headers: {} }, client);
     deepEqual(protocol.decode({ topic: 'spBv1.0/g/NDATA/n', payload, qos: 0, headers: {} }, client), [
       {
         kind: 'report',
