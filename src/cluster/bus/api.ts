@@ -171,7 +171,7 @@ export interface BusSubscription extends AsyncDisposable {
   stop(): void;
   /**
    * Like `stop`, and then waits for the handlers that are running. Rejects with `deadline-exceeded` if they need more than
-   * 30 seconds.
+   * 30 seconds. Inside a handler, call `stop` instead.
    */
   [Symbol.asyncDispose](): Promise<void>;
 }
