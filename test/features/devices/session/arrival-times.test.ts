@@ -100,10 +100,14 @@ describe('the timestamps that a gateway assigns to messages', () => {
     assert.deepEqual([await send([report, report]), drops], [[-60_000, -59_999], []]);
   });
 
-  it('are not part of the id that detects duplicates', async () => {
-    const { send, kept } = await startGateway();
-    assert.deepEqual([await send([report], { id: 'm1' }), await send([report], { id: 'm1' })], [[0], [1]]);
-    assert.ok(kept[0]?.id !== undefined);
-    assert.equal(kept[1]?.id, kept[0].id);
+  it('stay the same for a repeat, and are not part of the id by which another gateway detects it', async () => {
+    const [one, other] = [await startGateway(), await startGateway()];
+    other.wall.afterMs = 7;
+    const timesMs = [];
+    for (const { send } of [one, one, other]) timesMs.push(await send([report], { id: 'm1' }));
+    assert.deepEqual(timesMs, [[0], [0], [7]]);
+    const [first, ...repeats] = [...one.kept, ...other.kept].map(({ id }) => id);
+    assert.ok(first !== undefined);
+    assert.deepEqual(repeats, [first, first]);
   });
 });
