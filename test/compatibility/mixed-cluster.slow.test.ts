@@ -314,7 +314,7 @@ type Session = ReadonlyArray<{ readonly exitCode: number; readonly printed: read
 
 /** Starts a new plant, and types all commands against the node that is not its registry. */
 async function typeCommands(commandLine: Product, nodes: Product, folder: string): Promise<Session> {
-  const plant = new Plant(nodes, nodes, folder).withDataKey();
+  const plant = new Plant(nodes, nodes, folder).withDataKey().withSlots(4096);
   const file = join(folder, 'door.yaml');
   writeFileSync(file, '{ kind: config, name: door, value: open }');
   try {

@@ -100,6 +100,7 @@ export class Plant {
   readonly #stops: Array<() => Promise<unknown>> = [];
   readonly #nodes = new Map<NodeName, ClusterNode>();
   #keyOption: Pick<NodeOptions, 'dataKey'> = {};
+  #slotsOption: { readonly slots?: number } = {};
 
   /** Each node has a data folder with its name below `folder`. */
   constructor(ofA: Product, ofB: Product, folder: string, voterPort?: number) {
@@ -111,6 +112,12 @@ export class Plant {
   /** Gives a data key also to a plant without `voterPort`, so that today's nodes accept new secrets. */
   withDataKey(): this {
     this.#keyOption = { dataKey };
+    return this;
+  }
+
+  /** Gives the object type the same slots on every release. They differ in the default for a new type. */
+  withSlots(slots: number): this {
+    this.#slotsOption = { slots };
     return this;
   }
 
@@ -213,6 +220,7 @@ export class Plant {
     await Promise.all([
       node.shared.join(),
       node.objects.define('order', {
+        ...this.#slotsOption,
         state: { paid: 0 },
         methods: { pay: ({ state }, amount: number) => (state.paid += amount) },
       }),

@@ -76,8 +76,6 @@ export class Workshop implements AsyncDisposable {
     await broker?.start();
     await node.shared.join();
     await node.objects.define('order', {
-      // The releases differ in the default for a new type, and the outputs that are compared show the slots.
-      slots: 4096,
       state: { paid: 0 },
       methods: { pay: ({ state }, amount: number) => (state.paid += amount) },
     });
