@@ -131,10 +131,12 @@ class ApiReader {
   }
 
   /** The objects in a type that have no section of their own, also as the items of a list. */
-  #findUnnamed(type: ts.Type): ts.Type[] {
+  #findUnnamed(type: ts.Type, outer: readonly ts.Type[] = []): ts.Type[] {
+    // A type may contain lists of itself.
+    if (outer.includes(type)) return [];
     const item = this.#checker.isArrayType(type) ? type.getNumberIndexType() : undefined;
     const parts = type.isUnion() ? type.types : item && [item];
-    if (parts !== undefined) return parts.flatMap((part) => this.#findUnnamed(part));
+    if (parts !== undefined) return parts.flatMap((part) => this.#findUnnamed(part, [...outer, type]));
     const isNamed = (type.getSymbol()?.declarations ?? []).some(ts.isInterfaceDeclaration);
     return isNamed || this.#membersOf(type).length === 0 ? [] : [type];
   }
