@@ -113,7 +113,7 @@ function isPackableBuiltIn(value: object, depth: number, check: CheckFieldLimits
     return prototype === Map.prototype && areAll(value.keys(), depth, check) && areAll(value.values(), depth, check);
   }
   if (value instanceof Set) return prototype === Set.prototype && areAll(value, depth, check);
-  // oxlint-disable-next-line no-restricted-globals -- only the class
+  // oxlint-disable-next-line no-restricted-globals -- it tests for the class, and reads no time
   return bytesPrototypes.has(prototype) || value instanceof Date || value === negativeZero;
 }
 
